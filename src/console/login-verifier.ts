@@ -3,7 +3,7 @@
  * login would prove nothing: logins are then rejected, and existing sessions end.
  */
 import { Auth, KV } from '../api/gen/methods.ts';
-import { RpcError } from '../api/status.ts';
+import { Code, RpcError } from '../api/status.ts';
 import type { Clock } from '../base/clock.ts';
 import type { Client } from '../client/client.ts';
 import { etcdErrorName } from '../client/errors.ts';
@@ -82,16 +82,28 @@ export class LoginVerifier {
   /**
    * Detects whether authentication is enabled, by reading a key anonymously. With authentication enabled, a member
    * rejects the read immediately, even without a leader. A successful read is inconclusive, since a client certificate
-   * may identify a user. In that case a login with an empty name is tried, which needs a quorum and is logged as a
-   * failed login.
+   * may identify a user. Then the cluster is asked, which needs a quorum. While authentication is enabled, that is
+   * `AuthStatus`. Otherwise it is a login with an empty name, which adds no raft entry, but would be logged as failed.
    */
   async #probeAuthEnabled(): Promise<boolean> {
     try {
       await this.#client.call(KV.range, anyKey, { timeoutMs: clusterCallTimeoutMs });
+      const status = this.#known?.users === true ? await this.#fetchAuthStatus() : undefined;
+      if (status !== undefined) return this.#cacheAuthEnabled(status.enabled);
       return (await this.tokenFor({ name: '', password: '' })) !== undefined;
     } catch (error) {
       const answered = error instanceof RpcError && authErrors.has(etcdErrorName(error.status));
       return this.#cacheAuthEnabled(answered ? true : (this.#known?.users ?? true));
+    }
+  }
+
+  /** Undefined for etcd 3.4, which lacks the call. */
+  async #fetchAuthStatus(): Promise<{ readonly enabled: boolean } | undefined> {
+    try {
+      return await this.#client.call(Auth.authStatus, {}, { timeoutMs: clusterCallTimeoutMs });
+    } catch (error) {
+      if (error instanceof RpcError && error.code === Code.Unimplemented) return undefined;
+      throw error;
     }
   }
 

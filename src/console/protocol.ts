@@ -561,6 +561,8 @@ export interface ConsoleMethods {
     };
     answer: { readonly saved: boolean; readonly revision: number; readonly pair?: JsonKeyValue | undefined };
   };
+  /** Whether a restored key can get its former lease again, as with `undelete`. */
+  mayReuseLease: { params: { readonly lease: string }; answer: { readonly isReusable: boolean } };
   /** The remaining seconds of a lease; -1 if it has expired. */
   left: { params: { readonly lease: string }; answer: { readonly ttl: number } };
   /**

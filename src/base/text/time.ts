@@ -192,3 +192,6 @@ function candidateDays({ year, month, day, daysAgo }: DateFields, zone: TimeZone
   // Drop days that do not exist, which `Date` rolls over into the next month (31 February to 3 March).
   return years.map((y) => Date.UTC(y, month - 1, day)).filter((ms) => new Date(ms).getUTCMonth() === month - 1);
 }
+
+/** Clock differences up to this are considered normal, ms. */
+export const clockSkewToleranceMs = 5000;

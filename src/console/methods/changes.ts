@@ -2,8 +2,7 @@
 import { KV } from '../../api/gen/methods.ts';
 import { diffKeyValues } from '../../bulk/key-value-diff.ts';
 import { findEtcdErrorName } from '../../bulk/txn-splitter.ts';
-import { parseEndpoint } from '../../client/options.ts';
-import { httpGetText } from '../../wire/fetch-text.ts';
+import { fetchRevisionAtTime, toTimeQuery } from '../../bulk/revision-at-time.ts';
 import { clusterCallTimeoutMs, effectiveUserName } from '../access.ts';
 import { listSentChanges, parseBatch, planId, readSorted, summarizeBatch } from '../batch-plans.ts';
 import { BadRequest, parseJsonBytes, parseWireRange } from '../bytes.ts';
@@ -89,14 +88,7 @@ export async function handleCompare(request: ConsoleRequest<'compare'>): Promise
 export async function handleRevisionAt(request: ConsoleRequest<'revisionAt'>): Promise<ConsoleResponse<'revisionAt'>> {
   const { access, params } = request;
   const second = requireUintField(params.second, 'the time');
-  const { tls } = access.network;
-  for (const endpoint of access.client.endpoints) {
-    const { address, secure, unix } = parseEndpoint(endpoint, tls !== undefined);
-    if (unix) continue;
-    const revision = await httpGetText(`${secure ? 'https' : 'http'}://${address}/revision?at=${second}`, tls)
-      .then((text) => (JSON.parse(text) as { readonly revision?: unknown }).revision)
-      .catch(() => undefined);
-    if (typeof revision === 'number' && revision > 0) return { revision };
-  }
-  throw new BadRequest('No member knows the revision at that time (etcd stores no times). Enter a revision instead.');
+  const members = { endpoints: access.client.endpoints, tls: access.network.tls };
+  const { revision } = await fetchRevisionAtTime(members, toTimeQuery({ epochMs: second * 1000 }));
+  return { revision };
 }

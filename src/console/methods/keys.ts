@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { KV, Lease } from '../../api/gen/methods.ts';
 import { compare, op } from '../../client/txn.ts';
 import { mayWriteHaveApplied } from '../../client/retry.ts';
-import { clusterCallTimeoutMs, effectiveUserName } from '../access.ts';
+import { clusterCallTimeoutMs, effectiveUserName, createCaller } from '../access.ts';
 import { parseBatch, planId } from '../batch-plans.ts';
 import { BadRequest, parseJsonBytes, parseHexIdField, toJsonKeyValue } from '../bytes.ts';
 import { readRangeWithStaleFallback } from '../reads.ts';
@@ -11,6 +11,7 @@ import { detectValueKind } from '../values.ts';
 import type { ConsoleResponse } from '../protocol.ts';
 import { requireUintField, type ConsoleRequest } from './request.ts';
 import { failFastWithoutLeader } from './cluster-health.ts';
+import { LeaseReuseChecker } from '../../bulk/undo.ts';
 
 export async function handleGetKey({ access, params, signal }: ConsoleRequest<'key'>): Promise<ConsoleResponse<'key'>> {
   const name = parseJsonBytes(params.key, 'the key');
@@ -45,6 +46,13 @@ export async function handleLeaseTtl({
     { timeoutMs: clusterCallTimeoutMs, signal },
   );
   return { ttl: TTL };
+}
+
+export async function handleMayReuseLease(
+  request: ConsoleRequest<'mayReuseLease'>,
+): Promise<ConsoleResponse<'mayReuseLease'>> {
+  const lease = parseHexIdField(request.params.lease, 'the lease');
+  return { isReusable: (await new LeaseReuseChecker(createCaller(request)).findBlocker(lease)) === undefined };
 }
 
 export async function handleSaveKey(request: ConsoleRequest<'save'>): Promise<ConsoleResponse<'save'>> {

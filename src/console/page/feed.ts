@@ -62,6 +62,11 @@ export class ChangeFeedClient {
     void this.#run();
   }
 
+  /** The newest revision that the feed has reported; undefined before its first message. */
+  get revision(): number | undefined {
+    return this.#seen === 0 ? undefined : this.#seen;
+  }
+
   listen(listener: Listener): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);

@@ -694,6 +694,8 @@ export const englishTexts = {
 
   users: {
     off: 'Authentication is disabled: every client has full access.',
+    repeatPassword: 'Type it again',
+    passwordsDiffer: 'The two passwords differ. Type them again.',
     users: 'Users',
     roles: 'Roles',
     noRoles: 'There are no roles.',

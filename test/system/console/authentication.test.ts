@@ -332,6 +332,7 @@ describe.skipIf(browserPath === undefined)('console login', () => {
       await page.getByRole('button', { name: 'New user' }).click();
       await dialog.getByLabel('User').fill('root');
       await dialog.getByLabel('Password').fill('secret');
+      await dialog.getByLabel('Type it again').fill('secret');
       await dialog.getByRole('button', { name: 'Add' }).click();
       await page.getByRole('button', { name: 'Enable authentication' }).click();
       await dialog.getByRole('button', { name: 'Enable' }).click();
@@ -609,6 +610,7 @@ describe.skipIf(browserPath === undefined)('console users view', () => {
       await page.getByRole('button', { name: 'New user' }).click();
       await dialog.getByLabel('User').fill('ann');
       await dialog.getByLabel('Password').fill('pass');
+      await dialog.getByLabel('Type it again').fill('pass');
       await dialog.getByLabel('Key, or a prefix').fill('config/*');
       let fail = (): void => undefined;
       const isHeld = new Promise<void>((resolve) => (fail = resolve));

@@ -143,6 +143,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s, 
     const dialog = page.getByRole('dialog');
     await dialog.getByLabel('User').fill('ann');
     await dialog.getByLabel('Password').fill('secret');
+    await dialog.getByLabel('Type it again').fill('secret');
     await dialog.getByLabel('Permission').selectOption('write');
     await dialog.getByLabel('Key').fill('config/*');
     await press('Add', dialog);

@@ -14,6 +14,8 @@ export const kinds = (['tsetcd', 'etcd'] as const).filter(
 
 export interface ConsoleFixture {
   readonly client: Client;
+  /** The console's URL, with its token. */
+  readonly url: string;
   /** Opens a new page, which shows `key` if one is given. */
   open(key?: string): Promise<MonitoredPage>;
   /** Asserts that no errors or other unexpected events were recorded on the page. */
@@ -39,6 +41,9 @@ export function useConsole(kind: (typeof kinds)[number], args: readonly string[]
   return {
     get client() {
       return client;
+    },
+    get url() {
+      return ui.url;
     },
     async open(key) {
       const opened = await openPage(browser, ui.url);

@@ -225,6 +225,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
     await press('New user');
     await dialog.getByLabel('User').fill('ann');
     await dialog.getByLabel('Password').fill('x');
+    await dialog.getByLabel('Type it again').fill('x');
     for (const [key, warning] of [
       ['app/', 'This names the single key'],
       ['app/*/mail/*', 'not a wildcard'],

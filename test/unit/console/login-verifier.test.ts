@@ -29,3 +29,19 @@ it('LoginVerifier uses the cached auth status during an outage, and adds discove
   logins.follow(['alive:1']);
   expect(client.endpoints).toEqual(['dead:1', 'alive:1']);
 });
+
+it('LoginVerifier causes no failed logins while a certificate lets it read, and notices when authentication ends', async () => {
+  let enabled = true;
+  let failedLogins = 0;
+  const call = ({ path }: { path: string }, { name }: { name?: string }): Promise<object> => {
+    if (!path.endsWith('/Authenticate')) return Promise.resolve({ enabled });
+    if (enabled && name === 'root') return Promise.resolve({ token: 't' });
+    if (enabled) failedLogins++;
+    return Promise.reject(new RpcError(enabled ? errors.authFailed : errors.authNotEnabled));
+  };
+  const logins = new LoginVerifier({ endpoints: [], call } as unknown as Client, new FakeClock());
+  await logins.tokenFor({ name: 'root', password: 'secret' });
+  expect({ hasUsers: await logins.hasUsers(true), failedLogins }).toEqual({ hasUsers: true, failedLogins: 0 });
+  enabled = false;
+  expect(await logins.hasUsers(true)).toBe(false);
+});

@@ -1,12 +1,9 @@
 /** Reads a point in the past from the command line. Every flag that takes a time uses this. */
 import { badArgsError } from '../../process/exit.ts';
-import { parseTime, type PointInTime, TimeParseError } from '../../../base/text/time.ts';
+import { clockSkewToleranceMs, parseTime, type PointInTime, TimeParseError } from '../../../base/text/time.ts';
 import type { TimeZone } from '../../../base/text/time-zone.ts';
 import { findLocalZone } from '../../../host/platform/local-zone.ts';
 import { writeStderr } from '../../process/output.ts';
-
-/** Clock differences up to this are considered normal, ms. */
-export const clockSkewToleranceMs = 5000;
 
 /** @throws CommandError for an invalid, ambiguous or future time */
 export function parsePastTime(text: string): PointInTime {

@@ -67,7 +67,7 @@ export function useKeyRows(ranges: readonly AccessRange[], feed: ChangeFeedClien
   }, [round, JSON.stringify(from)]);
   const isSmall = state !== undefined && state.loaded.next === undefined && state.loaded.total <= firstPageRows;
   useLayoutEffect(() => {
-    let heard = Infinity;
+    let heard = feed.revision ?? Infinity;
     return feed.listen(({ changes, skipped, from: start = 0, revision }) => {
       // Also mark the table as changed after a gap in the feed, since missed changes are not resent.
       if (skipped > 0 || start > heard || changes.some(({ key }) => isKeyInAccessRanges(key, ranges))) setChanged(true);

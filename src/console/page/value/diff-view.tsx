@@ -6,7 +6,7 @@ import type { JsonBytes } from '../../protocol.ts';
 import { maskChangedSecrets, type ValueChange } from '../../secrets.ts';
 import { jsonBytesEqual } from '../bytes.ts';
 import { diffTexts, type DiffRow } from './text-diff.ts';
-import { isJsonPrettyPrinted, guessTextLanguage } from './value-layout.ts';
+import { isMultiLine, guessTextLanguage } from './value-layout.ts';
 import { EscapedBytes } from '../components.tsx';
 import { formatThousands, t } from '../texts.ts';
 
@@ -67,9 +67,9 @@ function buildDiffRows(before: JsonBytes, after: JsonBytes): readonly DiffRow[] 
   if (jsonBytesEqual(before, after)) return t.diff.same;
   if (typeof before !== 'string' || typeof after !== 'string') return t.diff.binary;
   const isJson = [before, after].every((text) => text === '' || guessTextLanguage(text) === 'json');
-  // Format both sides the same way as in the viewer and the editor.
+  // Format both sides the same way as in the editor.
   const [left, right] =
-    isJson && ![before, after].every((text) => text === '' || isJsonPrettyPrinted(text))
+    isJson && ![before, after].every((text) => text === '' || isMultiLine(text))
       ? [indentedJson(before), indentedJson(after)]
       : [before, after];
   return left === right ? t.diff.blanks : diffTexts(left, right);

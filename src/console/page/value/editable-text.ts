@@ -1,6 +1,6 @@
 /** Formats a value for editing, and converts the edited text back to the stored value's formatting. */
 import { indentedJson, restoreJsonWhitespace } from '../../../decode/json-layout.ts';
-import { isJsonPrettyPrinted, findJsonSyntaxError, type TextLanguage } from './value-layout.ts';
+import { isMultiLine, findJsonSyntaxError, type TextLanguage } from './value-layout.ts';
 
 /** Detects the line endings of a text. The editor converts them all to `\n`; `EditableText.stored` restores them. */
 export function detectLineEndings(text: string): 'lf' | 'crlf' | 'mixed' {
@@ -19,7 +19,7 @@ export function toEditableText(value: string, language: TextLanguage): EditableT
   const crlf = detectLineEndings(value) === 'crlf';
   const plain = crlf ? value.replaceAll('\r\n', '\n') : value;
   const withEnds = (text: string): string => (crlf ? text.replaceAll('\n', '\r\n') : text);
-  if (language !== 'json' || isJsonPrettyPrinted(plain) || findJsonSyntaxError(plain) !== undefined)
+  if (language !== 'json' || isMultiLine(plain) || findJsonSyntaxError(plain) !== undefined)
     return { text: plain, stored: withEnds };
   const text = indentedJson(plain);
   return {

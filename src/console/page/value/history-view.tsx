@@ -155,22 +155,22 @@ interface RestoreDialogProps {
 }
 
 function RestoreDialog({ name, version, onClose }: RestoreDialogProps): JSX.Element {
-  const { value, error } = usePolling(
-    async () => ({
-      old: await fetchVersionValue(name, version),
-      now: (await callConsoleApi('key', { key: name })).pair,
-    }),
-    0,
-  );
+  const { value, error } = usePolling(async () => {
+    const old = await fetchVersionValue(name, version);
+    const now = (await callConsoleApi('key', { key: name })).pair;
+    const { lease, isLock = false } = version;
+    // An existing key keeps its current lease.
+    const needsLease = now === undefined && lease !== '';
+    const keepsLease = isLock || (needsLease && (await callConsoleApi('mayReuseLease', { lease })).isReusable);
+    return { old, now, keepsLease, losesLease: needsLease && !keepsLease };
+  }, 0);
   // If the lease expires while the dialog is open, the write fails instead of leaving a key that never expires.
-  const life = version.isLock === true ? { lease: version.lease } : undefined;
+  const life = value?.keepsLease === true ? { lease: version.lease } : undefined;
   return (
     <Dialog wide title={`${t.history.restore}: ${version.revision}`} onClose={() => onClose(false)}>
       <p>{t.history.restoreAbout(version.revision)}</p>
       <ErrorNotice error={error} />
-      {value !== undefined && version.isLock !== true && value.now === undefined && version.lease !== '' && (
-        <Notice>{t.history.unleased}</Notice>
-      )}
+      {value?.losesLease === true && <Notice>{t.history.unleased}</Notice>}
       {value !== undefined && (
         <WriteReview name={name} seen={value.now} value={value.old} life={life} onDone={() => onClose(true)} />
       )}

@@ -43,6 +43,9 @@ export function findJsonSyntaxError(text: string): string | undefined {
   }
 }
 
+/** Whether a text has several lines. Such JSON is edited and compared as it is, however long they are. */
+export const isMultiLine = (text: string): boolean => text.trim().includes('\n');
+
 /** Whether a JSON text already has readable lines. */
 export function isJsonPrettyPrinted(json: string): boolean {
   if (!json.trimEnd().includes('\n')) return false;

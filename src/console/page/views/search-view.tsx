@@ -30,6 +30,8 @@ export function SearchForm({
   });
   const fill = (part: Partial<SearchQuery>): void => setQuery((before) => ({ ...before, ...part }));
   useEffect(() => current && fill({ values: current.values, ignoreCase: current.ignoreCase }), [current]);
+  // As with `find`, values are searched only by substring.
+  const offersValues = query.kind === 'contains';
   const bar = useRef<HTMLDivElement>(null);
   useShortcuts((event) => {
     if (event.key !== '/') return;
@@ -37,7 +39,11 @@ export function SearchForm({
     bar.current?.querySelector('input')?.focus();
   });
   return (
-    <Form class="search" role="search" onSubmit={() => query.text !== '' && onSearch({ ranges, ...query })}>
+    <Form
+      class="search"
+      role="search"
+      onSubmit={() => query.text !== '' && onSearch({ ranges, ...query, values: offersValues && query.values })}
+    >
       <div ref={bar} class="bar">
         <Input
           type="search"
@@ -58,7 +64,9 @@ export function SearchForm({
         <button type="submit">{t.search.go}</button>
       </div>
       <div class="bar small" hidden={query.text === ''}>
-        <Checkbox label={t.search.values} checked={query.values} onChange={(values) => fill({ values })} />
+        {offersValues && (
+          <Checkbox label={t.search.values} checked={query.values} onChange={(values) => fill({ values })} />
+        )}
         <Checkbox
           label={t.search.ignoreCase}
           checked={query.ignoreCase}
@@ -173,7 +181,7 @@ export function SearchView({ query, chosen, onChoose, onSearch, onBack }: Search
       {state.end === 'all' && found.length === 0 && (
         <Notice>
           {t.search.none}{' '}
-          {!query.values && (
+          {!query.values && query.kind === 'contains' && (
             <button type="button" onClick={() => onSearch({ ...query, values: true })}>
               {t.search.inValues}
             </button>

@@ -26,6 +26,7 @@ export type AuthDialogAction =
 interface FormValues {
   readonly name: string;
   readonly password: string;
+  readonly repeated: string;
   readonly role: string;
   readonly type: ConsolePermission['type'];
   readonly key: string;
@@ -50,6 +51,7 @@ export function AuthChangeDialog({ change, onClose }: { change: AuthDialogAction
   const [filled, setFilled] = useState<FormValues>({
     name: '',
     password: '',
+    repeated: '',
     role: change.what === 'give-role' ? (change.roles[0] ?? '') : '',
     type: 'read',
     key: '',
@@ -61,6 +63,7 @@ export function AuthChangeDialog({ change, onClose }: { change: AuthDialogAction
       {...dialogTexts(change)}
       danger={dangerous.has(change.what) || (change.what === 'switch' && !change.on)}
       run={async (removed) => {
+        if (filled.password !== filled.repeated) throw new Error(t.users.passwordsDiffer);
         await callConsoleApi('administer', buildAuthRequest(change, filled), removed);
         return undefined;
       }}
@@ -94,14 +97,24 @@ function Fields({ change, filled, onFill }: FieldsProps): JSX.Element {
         />
       )}
       {(what === 'add-user' || what === 'set-password') && (
-        <Field
-          label={t.login.password}
-          type="password"
-          required
-          autocomplete="new-password"
-          value={filled.password}
-          onInput={(password) => onFill({ password })}
-        />
+        <>
+          <Field
+            label={t.login.password}
+            type="password"
+            required
+            autocomplete="new-password"
+            value={filled.password}
+            onInput={(password) => onFill({ password })}
+          />
+          <Field
+            label={t.users.repeatPassword}
+            type="password"
+            required
+            autocomplete="new-password"
+            value={filled.repeated}
+            onInput={(repeated) => onFill({ repeated })}
+          />
+        </>
       )}
       {what === 'give-role' && (
         <Select label={t.users.role} options={change.roles} value={filled.role} onChange={(role) => onFill({ role })} />
