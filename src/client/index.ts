@@ -145,7 +145,8 @@ export {
   type Service,
   type ServiceEndpoint,
 } from './recipes/services.ts';
-export { SupersededError, Topic, type SubscribeOptions } from './recipes/topic.ts';
+export { Topic, type SubscribeOptions } from './recipes/topic.ts';
+export { SupersededError } from './recipes/topic-position.ts';
 export type { KeyChange } from './view/contents.ts';
 export { InvalidValueError, type ParseValue, type StandardSchema } from './view/parse.ts';
 export type { View, ViewChange, ViewOptions } from './view/view.ts';

@@ -16,9 +16,16 @@ const pauseMsMax = 50;
 export const keyWithPrefix = (prefix: Bytes, text: string): Uint8Array =>
   Buffer.concat([toBytes(prefix, 'name'), utf8Bytes(text)]);
 
-/** The current time in nanoseconds. The names only need to be unique, not accurate. */
+let lastTimestampNs = 0n;
+
+/**
+ * The current time in nanoseconds, roughly. One process's names increase, since a copy to another cluster writes items and
+ * messages in the order of their names.
+ */
 export function uniqueTimestampName(): string {
-  return String(BigInt(Date.now()) * 1_000_000n + (process.hrtime.bigint() % 1_000_000n));
+  const nowNs = BigInt(Date.now()) * 1_000_000n + (process.hrtime.bigint() % 1_000_000n);
+  lastTimestampNs = nowNs > lastTimestampNs ? nowNs : lastTimestampNs + 1n;
+  return String(lastTimestampNs);
 }
 
 /** A value by which a writer recognises its own write. */

@@ -1,8 +1,9 @@
 /**
  * Publish and subscribe. Each subscriber's position is stored, so that it can resume after a restart:
  *
- *   news/messages/17…      a message; messages are ordered by revision
- *   news/positions/NAME    the revision up to which a subscriber has processed messages, in decimal
+ *   news/messages/17…          a message; messages are ordered by revision
+ *   news/positions/NAME        the revision up to which a subscriber has processed messages, in decimal
+ *   news/subscriptions/NAME    shows whether that position was copied from another cluster; see `topic-position.ts`
  *
  * Each message is a separate key, so that compaction never removes an unread one. Messages stay until `trim` is called
  * or their `ttl` expires.
@@ -11,13 +12,12 @@ import {
   RangeRequest_SortOrder as SortOrder,
   RangeRequest_SortTarget as SortTarget,
   type RangeResponse,
-  type ResponseHeader,
 } from '../../api/gen/etcdserverpb.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import * as rpc from '../../api/gen/methods.ts';
-import { prefixEnd, utf8Text } from '../../base/bytes.ts';
+import { bytesToLatin1, compareBytes, prefixEnd } from '../../base/bytes.ts';
 import type { CallOptions } from '../../wire/channel.ts';
-import { toBytes, checkTtl, type Bytes } from '../arguments.ts';
+import { checkTtl, type Bytes } from '../arguments.ts';
 import { checkClient, type Client } from '../client.ts';
 import { compare, op } from '../txn.ts';
 import { callOptionSchema, validateOptions, type OptionSchema, waitOptionSchema } from '../known-options.ts';
@@ -27,14 +27,13 @@ import { interruptibleGenerator } from '../interruptible-generator.ts';
 import { confirmDeletion, createKeyIfAbsent, keyWithPrefix, uniqueTimestampName } from './keys.ts';
 import { Message } from './message.ts';
 import { recoverLostResponse, retryDuringOutage } from '../outage.ts';
-import { responseRevision } from '../revision.ts';
+import { decidePosition, ignoreRefusal, type SubscriberKeys, SubscriberPosition } from './topic-position.ts';
 import { RangeFollower } from '../range-follower.ts';
 import { readCurrentKey } from '../pages.ts';
 import { checkArgumentCount, usableOptions, warnIgnored } from '../checks/ignored-arguments.ts';
 
-/** Messages that `trim` deletes in one transaction; members accept 128 operations by default. */
-const trimBatch = 100;
-const supersededMessage = 'another process has subscribed under this name, or the subscription was deleted';
+/** Messages that `trim` deletes in one transaction; members accept 128 operations, and `withLeasing` needs half. */
+const trimBatch = 64;
 
 /** The options of `Topic.subscribe`. */
 export interface SubscribeOptions extends WaitOptions {
@@ -48,23 +47,15 @@ export interface SubscribeOptions extends WaitOptions {
 const subscribeOptions = { ...waitOptionSchema, from: 'any' } as const satisfies OptionSchema<SubscribeOptions>;
 
 /**
- * Thrown by `Topic.subscribe` if another process has subscribed under the same name. That process resumes where this
- * one stopped.
- */
-export class SupersededError extends Error {
-  /** Always `superseded`. */
-  readonly code = 'superseded';
-  override readonly name = 'SupersededError';
-}
-
-/**
  * Durable publish and subscribe. Each subscriber receives every message in order, and resumes where it stopped after
- * being offline.
+ * being offline. After its keys were copied to another cluster, by a mirror or an import, it receives all stored
+ * messages again.
  */
 export class Topic {
   readonly #client: Client;
   readonly #messages: Uint8Array;
   readonly #positions: Uint8Array;
+  readonly #subscriptions: Uint8Array;
 
   constructor(client: Client, name: Bytes) {
     checkArgumentCount(arguments, 2, 'new Topic(client, name)');
@@ -72,6 +63,7 @@ export class Topic {
     this.#client = client;
     this.#messages = keyWithPrefix(name, '/messages/');
     this.#positions = keyWithPrefix(name, '/positions/');
+    this.#subscriptions = keyWithPrefix(name, '/subscriptions/');
   }
 
   /** Publishes a message. With `ttl`, it is deleted after that many seconds, even if unread. */
@@ -110,7 +102,8 @@ export class Topic {
   async *#follow(subscriber: string, from: 'now' | 'oldest', signal: AbortSignal): AsyncGenerator<Message, void, void> {
     const watch = { key: this.#messages, rangeEnd: prefixEnd(this.#messages), only: 'put' } as const;
     try {
-      const position = await this.#position(subscriber, from, signal);
+      const position = new SubscriberPosition(this.#client, this.#keysOf(subscriber), signal);
+      await position.claim(from);
       const follower = new RangeFollower(this.#client, {
         operation: 'subscribe',
         signal,
@@ -142,8 +135,14 @@ export class Topic {
   async unsubscribe(subscriber: string, options: CallOptions = {}): Promise<void> {
     options = usableOptions(options, arguments, 1, 'topic.unsubscribe(name, { timeoutMs })');
     validateOptions(options, callOptionSchema, 'unsubscribe');
-    const key = keyWithPrefix(this.#positions, subscriber);
-    await confirmDeletion(this.#client, key, this.#client.delete(key, options), options);
+    const { position, subscription } = this.#keysOf(subscriber);
+    await confirmDeletion(this.#client, position, this.#client.delete(position, options), options);
+    // The name may be in use again by now.
+    const txn = this.#client
+      .txn()
+      .if(compare.version(position, '=', 0))
+      .then(op.delete(subscription));
+    await confirmDeletion(this.#client, subscription, txn.commit(options), options).catch(ignoreRefusal);
   }
 
   /**
@@ -153,12 +152,11 @@ export class Topic {
   async trim(options: CallOptions = {}): Promise<number> {
     options = usableOptions(options, arguments, 0, 'topic.trim({ timeoutMs })');
     validateOptions(options, callOptionSchema, 'trim');
-    const { kvs } = await this.#client.get(this.#positions, { ...options, prefix: true });
-    if (kvs.length === 0) return 0;
-    const behind = Math.min(...kvs.map((kv) => Number(utf8Text(kv.value))));
+    const behind = await this.#readLowestPosition(options);
+    if (behind <= 0) return 0;
     const found = await this.#client.call(
       rpc.KV.range,
-      { key: this.#messages, rangeEnd: prefixEnd(this.#messages), maxModRevision: Math.max(1, behind), keysOnly: true },
+      { key: this.#messages, rangeEnd: prefixEnd(this.#messages), maxModRevision: behind, keysOnly: true },
       options,
     );
     let count = 0;
@@ -175,26 +173,31 @@ export class Topic {
     return count;
   }
 
-  #kept(revision: number, signal: AbortSignal | undefined): Promise<RangeResponse> {
+  async #kept(revision: number, signal: AbortSignal | undefined): Promise<RangeResponse> {
     const sort = { sortOrder: SortOrder.ASCEND, sortTarget: SortTarget.MOD };
     const range = { key: this.#messages, rangeEnd: prefixEnd(this.#messages), minModRevision: revision + 1, ...sort };
-    return this.#client.call(rpc.KV.range, range, { signal });
+    const found = await this.#client.call(rpc.KV.range, range, { signal });
+    // Copied messages can share a revision, and etcd's sort is not stable.
+    found.kvs.sort((a, b) => a.modRevision - b.modRevision || compareBytes(a.key, b.key));
+    return found;
   }
 
-  /**
-   * Takes over the subscriber's stored position. For a new subscriber, stores a position immediately, so that it misses
-   * no later message.
-   */
-  async #position(subscriber: string, from: 'now' | 'oldest', signal: AbortSignal): Promise<SubscriberPosition> {
-    const key = toBytes(keyWithPrefix(this.#positions, subscriber));
-    for (;;) {
-      const { kvs, header } = await readCurrentKey(this.#client, key, { signal });
-      const start = from === 'oldest' ? 0 : responseRevision({ header });
-      const revision = kvs[0] === undefined ? start : Number(utf8Text(kvs[0].value));
-      const position = new SubscriberPosition(this.#client, key, revision, kvs[0]?.modRevision ?? 0, signal);
-      position.readAt = responseRevision({ header });
-      if (await position.write(revision)) return position;
-    }
+  #keysOf(subscriber: string): SubscriberKeys {
+    return {
+      position: keyWithPrefix(this.#positions, subscriber),
+      subscription: keyWithPrefix(this.#subscriptions, subscriber),
+    };
+  }
+
+  /** Returns the lowest position of all subscribers; 0 if there are none. */
+  async #readLowestPosition(options: CallOptions): Promise<number> {
+    // A subscriber corrects its position first, so the opposite order could pair a copied position with a new subscription.
+    const subscriptions = (await this.#client.list(this.#subscriptions, options).catch(ignoreRefusal)) ?? [];
+    const byName = new Map(subscriptions.map((kv) => [bytesToLatin1(kv.key.subarray(this.#subscriptions.length)), kv]));
+    const positions = (await this.#client.list(this.#positions, options)).map((kv) =>
+      decidePosition(kv, byName.get(bytesToLatin1(kv.key.subarray(this.#positions.length)))),
+    );
+    return positions.length === 0 ? 0 : Math.min(...positions);
   }
 }
 
@@ -215,64 +218,5 @@ async function* deliver(
     const next = kvs[i + 1];
     const moves: boolean = next === undefined || (isDue && next.modRevision !== kv.modRevision);
     [isDue] = await Promise.all([isStored(next), moves && position.move(kv.modRevision)]);
-  }
-}
-
-/**
- * The revision up to which a subscriber has processed messages, stored in a key. Updating the key fails if another
- * process has written it since this one did.
- */
-class SubscriberPosition {
-  revision: number;
-  /** The store's revision when the position was last read. */
-  readAt = 0;
-  readonly #client: Client;
-  readonly #key: Uint8Array;
-  #written: number;
-  readonly #signal: AbortSignal;
-
-  constructor(client: Client, key: Uint8Array, revision: number, written: number, signal: AbortSignal) {
-    this.#client = client;
-    this.#signal = signal;
-    this.#key = key;
-    this.revision = revision;
-    this.#written = written;
-  }
-
-  async write(revision: number): Promise<boolean> {
-    const value = String(revision);
-    const send = async (again: boolean): Promise<number | undefined> => {
-      const { succeeded, header, responses } = await this.#client
-        .txn()
-        .if(compare.modRevision(this.#key, '=', this.#written))
-        .then(op.put(this.#key, value))
-        .else(op.get(this.#key))
-        .commit();
-      if (succeeded) return responseRevision({ header });
-      // The position may have been written by an earlier attempt of this call whose response was lost.
-      const now = responses[0]?.responseRange?.kvs[0];
-      return again && now !== undefined && utf8Text(now.value) === value ? now.modRevision : undefined;
-    };
-    const written = await retryDuringOutage('subscribe', send, this.#signal);
-    if (written !== undefined) this.#written = written;
-    return written !== undefined;
-  }
-
-  async move(revision: number): Promise<void> {
-    if (!(await this.write(revision))) throw new SupersededError(supersededMessage);
-    this.revision = revision;
-  }
-
-  /** Returns to the stored position, which is an earlier one after a restore. */
-  async reload(): Promise<ResponseHeader | undefined> {
-    const {
-      kvs: [stored],
-      header,
-    } = await readCurrentKey(this.#client, this.#key, { signal: this.#signal });
-    if (stored === undefined || stored.modRevision > this.#written) throw new SupersededError(supersededMessage);
-    this.#written = stored.modRevision;
-    this.revision = Number(utf8Text(stored.value));
-    this.readAt = responseRevision({ header });
-    return header;
   }
 }

@@ -32,14 +32,18 @@ const written = (revision: number): object => ({ succeeded: true, header: { revi
 beforeEach(async () => {
   script = new ScriptedLayer();
   abort = new AbortController();
-  // The subscriber reads its stored position, revision 5, and claims it with a write.
-  script.answers.push({ header: { revision: 9 }, kvs: [{ value: b('5'), modRevision: 4 }] }, written(10));
+  // The subscriber reads its stored position, revision 5, and its subscription. It claims the position with a write.
+  script.answers.push(
+    { header: { revision: 9 }, kvs: [{ value: b('5'), createRevision: 2, modRevision: 6 }] },
+    { header: { revision: 9 }, kvs: [{ value: b('{"format":1,"createRevision":2}'), modRevision: 3 }] },
+    written(10),
+  );
   news = new Topic(new Client(script.layer), 't').subscribe('s', { signal: abort.signal });
   first = news.next();
   expect(await watched(1)).toBe(6);
-  expect(script.calls.map(({ method }) => method)).toEqual(['Range', 'Txn']);
-  expect(script.calls[1]?.request).toMatchObject({
-    compare: [{ key: b('t/positions/s'), modRevision: 4 }],
+  expect(script.calls.map(({ method }) => method)).toEqual(['Range', 'Range', 'Txn']);
+  expect(script.calls[2]?.request).toMatchObject({
+    compare: [{ key: b('t/positions/s'), modRevision: 6 }],
     success: [{ requestPut: { key: b('t/positions/s'), value: b('5') } }],
   });
 });
@@ -57,19 +61,19 @@ describe('a Topic subscriber', () => {
       written(31),
     );
     const second = news.next();
-    await vi.waitFor(() => expect(script.calls.length).toBe(3));
-    expect(script.calls[2]?.request).toMatchObject({
+    await vi.waitFor(() => expect(script.calls.length).toBe(4));
+    expect(script.calls[3]?.request).toMatchObject({
       compare: [{ modRevision: 10 }],
       success: [{ requestPut: { value: b('12') } }],
     });
     await new Promise((resolve) => setImmediate(resolve));
     answer({ canceled: true, compactRevision: 25 });
     expect((await second).value).toMatchObject({ text: 'kept', revision: 20 });
-    expect(script.calls[4]?.request).toMatchObject({ minModRevision: 13, sortOrder: 1, sortTarget: 3 });
+    expect(script.calls[5]?.request).toMatchObject({ minModRevision: 13, sortOrder: 1, sortTarget: 3 });
     const third = news.next();
     // The new watch starts after revision 30, at which the retained messages were read.
     expect(await watched(2)).toBe(31);
-    expect(script.calls[5]?.request).toMatchObject({
+    expect(script.calls[6]?.request).toMatchObject({
       compare: [{ modRevision: 13 }],
       success: [{ requestPut: { value: b('20') } }],
     });

@@ -1,0 +1,158 @@
+/**
+ * A subscriber's position in a topic. It is a revision, so it means nothing once a mirror or an import has copied its key
+ * to another cluster. Such a position counts as 0, and all stored messages are delivered again.
+ *
+ * To detect a copy, a second key records the create revision of the position's key, which a copy changes and a snapshot
+ * restore does not:
+ *
+ *   news/subscriptions/NAME    {"format":1,"createRevision":17}
+ *
+ * That key is optional: versions up to 0.7.0 neither write nor delete it, and a user may lack permission for it.
+ */
+import type { ResponseHeader } from '../../api/gen/etcdserverpb.ts';
+import type { KeyValue } from '../../api/gen/mvccpb.ts';
+import { Code } from '../../api/status.ts';
+import { utf8Text } from '../../base/bytes.ts';
+import type { Client } from '../client.ts';
+import { EtcdError } from '../errors.ts';
+import { retryDuringOutage } from '../outage.ts';
+import { readCurrentKey } from '../pages.ts';
+import { responseRevision } from '../revision.ts';
+import { compare, op } from '../txn.ts';
+
+const supersededMessage = 'another process has subscribed under this name, or the subscription was deleted';
+
+/**
+ * Thrown by `Topic.subscribe` if another process has subscribed under the same name. That process resumes where this
+ * one stopped.
+ */
+export class SupersededError extends Error {
+  /** Always `superseded`. */
+  readonly code = 'superseded';
+  override readonly name = 'SupersededError';
+}
+
+export interface SubscriberKeys {
+  readonly position: Uint8Array;
+  readonly subscription: Uint8Array;
+}
+
+/** Returns the revision up to which a subscriber has processed the messages of this cluster. */
+export function decidePosition(position: KeyValue, subscription: KeyValue | undefined): number {
+  const revision = Number(utf8Text(position.value));
+  const recorded = findRecordedRevision(position, subscription) ?? position.createRevision;
+  // A position is always written after the revision that it names.
+  return revision < position.modRevision && recorded === position.createRevision ? revision : 0;
+}
+
+function findRecordedRevision(position: KeyValue, subscription: KeyValue | undefined): number | undefined {
+  // An older key was left behind by an earlier subscription of that name. A copy does not look like that, since it writes
+  // keys in the order of their changes or of their names.
+  if (subscription === undefined || subscription.modRevision < position.createRevision) return undefined;
+  try {
+    const { format, createRevision } = JSON.parse(utf8Text(subscription.value)) as Record<string, unknown>;
+    return format === 1 && typeof createRevision === 'number' ? createRevision : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** For calls on a subscription's key. Rethrows any error except a denial, or a refusal by a quota. */
+export function ignoreRefusal(error: unknown): undefined {
+  if (!(error instanceof EtcdError) || (error.reason !== 'permissionDenied' && error.code !== Code.ResourceExhausted))
+    throw error;
+}
+
+/** Updating the position fails if another process has written it since this one did. */
+export class SubscriberPosition {
+  revision = 0;
+  /** The store's revision when the position was last read. */
+  readAt = 0;
+  readonly #client: Client;
+  readonly #keys: SubscriberKeys;
+  readonly #signal: AbortSignal;
+  /** The mod revision of the position's key. */
+  #written = 0;
+
+  constructor(client: Client, keys: SubscriberKeys, signal: AbortSignal) {
+    this.#client = client;
+    this.#keys = keys;
+    this.#signal = signal;
+  }
+
+  /**
+   * Takes over the subscriber's stored position. For a new subscriber, stores a position immediately, so that it misses
+   * no later message.
+   */
+  async claim(from: 'now' | 'oldest'): Promise<void> {
+    for (;;) {
+      const { kvs, header } = await readCurrentKey(this.#client, this.#keys.position, { signal: this.#signal });
+      this.readAt = responseRevision({ header });
+      if (await this.#takeOver(kvs[0], from === 'oldest' ? 0 : this.readAt)) return;
+    }
+  }
+
+  async move(revision: number): Promise<void> {
+    if (!(await this.#write(revision))) throw new SupersededError(supersededMessage);
+  }
+
+  /** Returns to the stored position, which is an earlier one after a restore. */
+  async reload(): Promise<ResponseHeader | undefined> {
+    const {
+      kvs: [stored],
+      header,
+    } = await readCurrentKey(this.#client, this.#keys.position, { signal: this.#signal });
+    if (stored === undefined || stored.modRevision > this.#written) throw new SupersededError(supersededMessage);
+    this.readAt = responseRevision({ header });
+    const isUnchanged = stored.modRevision === this.#written && utf8Text(stored.value) === String(this.revision);
+    if (isUnchanged) return header;
+    // The endpoints may lead to a copy by now.
+    const revision = decidePosition(stored, await this.#readSubscription());
+    if (String(revision) === utf8Text(stored.value)) [this.revision, this.#written] = [revision, stored.modRevision];
+    else if (!(await this.#takeOver(stored, 0))) throw new SupersededError(supersededMessage);
+    return header;
+  }
+
+  /** @param start  the position if none is stored */
+  async #takeOver(stored: KeyValue | undefined, start: number): Promise<boolean> {
+    const subscription = stored && (await this.#readSubscription());
+    this.#written = stored?.modRevision ?? 0;
+    // The position is corrected before the subscription's key vouches for it.
+    if (!(await this.#write(stored === undefined ? start : decidePosition(stored, subscription)))) return false;
+    if (stored === undefined || findRecordedRevision(stored, subscription) !== stored.createRevision)
+      await this.#writeSubscription(stored?.createRevision ?? this.#written);
+    return true;
+  }
+
+  async #readSubscription(): Promise<KeyValue | undefined> {
+    const read = readCurrentKey(this.#client, this.#keys.subscription, { signal: this.#signal });
+    return (await read.catch(ignoreRefusal))?.kvs[0];
+  }
+
+  async #writeSubscription(createRevision: number): Promise<void> {
+    const txn = this.#client
+      .txn()
+      .if(compare.createRevision(this.#keys.position, '=', createRevision))
+      .then(op.put(this.#keys.subscription, JSON.stringify({ format: 1, createRevision })));
+    await retryDuringOutage('subscribe', () => txn.commit().catch(ignoreRefusal), this.#signal);
+  }
+
+  async #write(revision: number): Promise<boolean> {
+    const [key, value] = [this.#keys.position, String(revision)];
+    const send = async (again: boolean): Promise<number | undefined> => {
+      const { succeeded, header, responses } = await this.#client
+        .txn()
+        .if(compare.modRevision(key, '=', this.#written))
+        .then(op.put(key, value))
+        .else(op.get(key))
+        .commit();
+      if (succeeded) return responseRevision({ header });
+      // The position may have been written by an earlier attempt of this call whose response was lost.
+      const now = responses[0]?.responseRange?.kvs[0];
+      return again && now !== undefined && utf8Text(now.value) === value ? now.modRevision : undefined;
+    };
+    const written = await retryDuringOutage('subscribe', send, this.#signal);
+    if (written !== undefined) [this.revision, this.#written] = [revision, written];
+    return written !== undefined;
+  }
+}
