@@ -38,9 +38,9 @@ export interface BalancerEndpoint {
 }
 
 /** An internal call option: the endpoint to try first. */
-export const preferredEndpoint = Symbol('preferredEndpoint');
+export const preferredEndpoint = Symbol.for('tsetcd.preferredEndpoint');
 /** An internal call option: called if a write has to keep waiting at a member that hangs. */
-export const onHang = Symbol('onHang');
+export const onHang = Symbol.for('tsetcd.onHang');
 export type RoutedCallOptions = CallOptions & {
   readonly [preferredEndpoint]?: BalancerEndpoint | undefined;
   readonly [onHang]?: (() => void) | undefined;

@@ -24,7 +24,8 @@ import { callOptionSchema, validateOptions } from './known-options.ts';
 import type { CallLayer } from './layers/layer.ts';
 import { LeaseKeeper, type KeptLease } from './lease.ts';
 import type { ClientOptions } from './options.ts';
-import { mayWriteHaveApplied } from './retry.ts';
+import { mayWriteHaveApplied, needsLeader } from './retry.ts';
+import { cachedHeaders } from './revision.ts';
 import type { SchemaOutput, StandardSchema } from './view/parse.ts';
 import { View, type ViewOptions } from './view/view.ts';
 import { WatchClient } from './watch.ts';
@@ -138,7 +139,7 @@ export class Client {
       checkCallOptions(options ?? {}, [method, request, options, ...extra]);
     const fresh = this.#watches.unconfirmed();
     const answer = await this.connection.call(method, request, options);
-    if (fresh.length > 0)
+    if (fresh.length > 0 && !mayBeOutdated(method as rpc.MethodDef, request, answer))
       for (const watcher of fresh) watcher.startNoLaterThan(firstUnseenRevision(method.path, answer));
     return answer;
   };
@@ -595,6 +596,12 @@ export class Client {
     this.close();
     return Promise.resolve();
   }
+}
+
+/** Whether a response may come from a cache or a lagging member, so that its revision may be long past. */
+function mayBeOutdated(method: rpc.MethodDef, request: unknown, answer: unknown): boolean {
+  const { header } = answer as Partial<ClientGetResponse>;
+  return header !== undefined && (cachedHeaders.has(header) || !needsLeader(method, request));
 }
 
 /**

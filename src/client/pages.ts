@@ -62,13 +62,14 @@ export async function* readPages(
       continue;
     }
     if (revision <= 0) revision = page.header?.revision ?? 0;
+    // The caller may change the page.
     const last = page.kvs.at(-1);
+    if (last !== undefined) key = keyAfter(last.key);
     const bytes = pageBytes === Infinity ? 0 : totalKeyValueBytes(page.kvs);
     keysLeft -= page.kvs.length;
     failed.keysLeft -= page.kvs.length;
     yield { ...page, header: { ...page.header, revision } };
     if (!page.more || last === undefined || keysLeft <= 0) return;
-    key = keyAfter(last.key);
     if (bytes < pageBytes) limit *= 2;
     for (let next = bytes; next > 4 * pageBytes; next /= 2) limit = Math.ceil(limit / 2);
   }

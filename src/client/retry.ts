@@ -8,6 +8,7 @@ import { Auth, Cluster, Election, KV, Lease, Lock, Maintenance } from '../api/ge
 import { Code, RpcError, damagedRowAfterWrite, errors, noConnectionStatus } from '../api/status.ts';
 import { isStaleToken, etcdErrorName } from './errors.ts';
 import { channelClosedStatus } from '../wire/channel-options.ts';
+import { shareBetweenCopies } from './cross-copy-state.ts';
 
 /** Rounds over all endpoints before a read fails, as in etcd's client. */
 export const retryRoundsMax = 100;
@@ -88,7 +89,7 @@ const isSerializableRead = ({ requestRange }: OpShape): boolean =>
 export type Operation = 'write' | 'read' | 'task' | 'stream';
 
 /** Errors thrown by a client's password function. Callers receive them unchanged, so they are marked here. */
-export const passwordFailures = new WeakSet<object>();
+export const passwordFailures = shareBetweenCopies('passwordFailures', () => new WeakSet<object>());
 
 const streamResetCodes: ReadonlySet<Code> = new Set([Code.OK, Code.Canceled, Code.Internal, Code.Unknown]);
 

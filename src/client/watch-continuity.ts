@@ -7,6 +7,7 @@ import { KV } from '../api/gen/methods.ts';
 import type { CallOptions } from '../wire/channel.ts';
 import { EtcdError } from './errors.ts';
 import type { CallLayer } from './layers/layer.ts';
+import { shareBetweenCopies } from './cross-copy-state.ts';
 
 /** A point in the history of a store. A cluster id of 0 or undefined is unknown. */
 export interface StorePosition {
@@ -15,7 +16,7 @@ export interface StorePosition {
 }
 
 /** The requests of `findBrokenWatches`, for layers that would reject their responses. */
-export const continuityChecks = new WeakSet<object>();
+export const continuityChecks = shareBetweenCopies('continuityChecks', () => new WeakSet<object>());
 
 /** Whether a store at `now` may lack the history up to `seen`. */
 export function isContinuityInDoubt(seen: StorePosition, now: StorePosition): boolean {

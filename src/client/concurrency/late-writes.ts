@@ -11,12 +11,13 @@ import { combineAbortSignals } from '../signals.ts';
 import { deleteAbandonedKey, joinLockQueue } from './wait-queue.ts';
 import { followKey } from '../range-follower.ts';
 import { recoverLostResponse, retryDuringOutage, sendRepeatable } from '../outage.ts';
+import { shareBetweenCopies } from '../cross-copy-state.ts';
 
 /** How long to watch for a late write, ms. TCP retransmits unacknowledged data for about this long. */
 const lateMsMax = 15 * 60_000;
 
 /** The keys of each session that are watched for late writes. */
-const monitoredKeys = new WeakMap<Session, Set<string>>();
+const monitoredKeys = shareBetweenCopies('monitoredKeys', () => new WeakMap<Session, Set<string>>());
 
 /**
  * Returns the result of a write that creates a session's own key. If the write fails with an unknown outcome, the key

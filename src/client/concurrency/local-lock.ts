@@ -5,6 +5,7 @@
 import type { LockKeyMonitor } from './lock-key-monitor.ts';
 import type { Session, WaitOptions } from './session.ts';
 import { allowManyAbortListeners } from '../signals.ts';
+import { shareBetweenCopies } from '../cross-copy-state.ts';
 
 interface LocalLock {
   readonly owner: object;
@@ -14,7 +15,7 @@ interface LocalLock {
   readonly waiting: Set<() => void>;
 }
 
-const localLocks = new WeakMap<Session, Map<string, LocalLock>>();
+const localLocks = shareBetweenCopies('localLocks', () => new WeakMap<Session, Map<string, LocalLock>>());
 
 function sessionLocalLocks(session: Session): Map<string, LocalLock> {
   const known = localLocks.get(session) ?? new Map<string, LocalLock>();

@@ -5,7 +5,7 @@
  * store, pass on `Mutex.revision` as a fencing token; to protect keys, write them in a transaction
  * with the condition `Mutex.isOwner()`.
  */
-import { utf8Bytes } from '../../base/bytes.ts';
+import { copyBytes, utf8Bytes } from '../../base/bytes.ts';
 import { quote } from '../../base/text/quote.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import { toBytes, type Bytes } from '../arguments.ts';
@@ -35,6 +35,8 @@ export class Mutex {
   readonly #prefix: Uint8Array;
   /** This holder's key in the store. */
   readonly key: Uint8Array;
+  /** The same bytes, which the caller cannot change. @internal */
+  protected ownKey: Uint8Array;
   /** How many may hold the lock together. @internal */
   protected holders = 1;
   /** Undefined until the first use, since a subclass may choose another key. */
@@ -46,7 +48,8 @@ export class Mutex {
     checkSession(session, 'a Mutex');
     this.#session = session;
     this.#prefix = Buffer.concat([toBytes(name, 'name'), utf8Bytes('/')]);
-    this.key = lockWaiterKey(this.#prefix, session.lease);
+    this.ownKey = lockWaiterKey(this.#prefix, session.lease);
+    this.key = copyBytes(this.ownKey);
   }
 
   /** The create revision of this holder's key: a fencing token that increases with each holder. 0 when not locked. */
@@ -55,8 +58,8 @@ export class Mutex {
   }
 
   /**
-   * Fires when the lock is lost: the session ended, or the key was deleted. Before `lock` and after `unlock`, the
-   * signal reads as aborted, but no abort event is dispatched.
+   * Fires when the lock is lost: the session ended, or the key was deleted. Before `lock`, and after `unlock` or
+   * `session.close`, the signal reads as aborted, but no abort event is dispatched.
    */
   get lost(): AbortSignal {
     return this.#held?.lost ?? AbortSignal.abort(new LeaseExpiredError('not locked'));
@@ -88,7 +91,7 @@ export class Mutex {
   /** Returns a transaction condition that is true only while this lock is held. */
   isOwner(): ReturnType<typeof compare.createRevision> {
     // If the lock is not held, compare with -1, which is never true. Comparing with 0 would be true for a missing key.
-    return compare.createRevision(this.key, '=', this.#held?.revision ?? -1);
+    return compare.createRevision(copyBytes(this.ownKey), '=', this.#held?.revision ?? -1);
   }
 
   /**
@@ -99,7 +102,7 @@ export class Mutex {
     options = usableOptions(options, arguments, 0, 'mutex.unlock({ timeoutMs })');
     validateOptions(options, callOptionSchema, 'unlock');
     if (this.#place === undefined) {
-      this.#place = new QueuePlace(this.#session, this.key);
+      this.#place = new QueuePlace(this.#session, this.ownKey);
       if (!this.#place.adopt())
         process.emitWarning(`unlock left the lock ${quote(this.#prefix)} alone: call it on the Mutex that locked it`, {
           code: 'TSETCD_NOT_HOLDER',
@@ -118,7 +121,7 @@ export class Mutex {
   }
 
   #acquire(acquisition: Acquisition, mode: 'wait' | 'try', options: WaitOptions): Promise<boolean> {
-    const [session, prefix, key] = [this.#session, this.#prefix, this.key];
+    const [session, prefix, key] = [this.#session, this.#prefix, this.ownKey];
     this.#place ??= new QueuePlace(session, key);
     return this.#place.acquire(acquisition, mode, options, async (stay, signal, waitSignal) => {
       if (stay.held !== undefined) return true;

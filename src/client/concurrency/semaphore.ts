@@ -3,7 +3,7 @@
  * session can hold several permits. RANDOM is 16 hexadecimal digits, followed by the limit, which the console shows.
  */
 import { randomBytes } from 'node:crypto';
-import { utf8Bytes } from '../../base/bytes.ts';
+import { copyBytes, utf8Bytes } from '../../base/bytes.ts';
 import { type Bytes, toBytes } from '../arguments.ts';
 import { Mutex } from './mutex.ts';
 import { checkSession, type Session } from './session.ts';
@@ -32,6 +32,7 @@ export class Semaphore extends Mutex {
     super(session, name);
     this.holders = limit;
     const permit = utf8Bytes(`/permit-${randomBytes(8).toString('hex')}${limit.toString(16)}/`);
-    this.key = lockWaiterKey(Buffer.concat([toBytes(name, 'name'), permit]), session.lease);
+    this.ownKey = lockWaiterKey(Buffer.concat([toBytes(name, 'name'), permit]), session.lease);
+    this.key = copyBytes(this.ownKey);
   }
 }

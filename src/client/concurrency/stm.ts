@@ -1,6 +1,6 @@
 /** Software transactional memory: transactions that choose their keys while they run. */
 import { isUtf8 } from 'node:buffer';
-import { bytesToLatin1, equalBytes, utf8Text } from '../../base/bytes.ts';
+import { bytesToLatin1, copyBytes, equalBytes, utf8Text } from '../../base/bytes.ts';
 import { ErrorWithReason } from '../../base/error-with-reason.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import { toBytes, type Bytes } from '../arguments.ts';
@@ -66,7 +66,8 @@ export async function stm<T>(client: Client, fn: (view: StmView) => Promise<T>, 
     const view: StmView = {
       getBytes(key) {
         checkArgumentCount(arguments, 1, 'view.getBytes(key) in stm');
-        return getBytes(key);
+        // Changing the result must change neither a later read nor a pending write.
+        return getBytes(key).then((value) => value && copyBytes(value));
       },
       async get(key) {
         checkArgumentCount(arguments, 1, 'view.get(key) in stm');

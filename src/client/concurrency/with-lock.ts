@@ -1,4 +1,5 @@
 /** Runs a function while holding a lock. */
+import { copyBytes } from '../../base/bytes.ts';
 import { checkClient, type Client } from '../client.ts';
 import type { Bytes } from '../arguments.ts';
 import { LeaseExpiredError } from '../errors.ts';
@@ -8,6 +9,7 @@ import { isClusterOutageError, pauseBeforeRetry } from '../outage.ts';
 import { Session, type WaitOptions } from './session.ts';
 import { Semaphore } from './semaphore.ts';
 import { combineAbortSignals } from '../signals.ts';
+import { waitAtMost } from '../timers.ts';
 import { usableOptions } from '../checks/ignored-arguments.ts';
 
 /** The options of `withLock`. */
@@ -26,6 +28,8 @@ const lockOptions = {
 } as const satisfies OptionSchema<LockOptions & { ifAvailable: boolean }>;
 /** Timeout for checking that the lock is still held after the work, ms. Without a response, the lease's TTL decides. */
 const finalCheckMs = 1000;
+/** How long an aborted call waits for its session to be closed, ms. */
+const abortedCloseMs = 1000;
 const defaultTtlSeconds = 10;
 
 /**
@@ -33,8 +37,11 @@ const defaultTtlSeconds = 10;
  * in this process or in another. If the session expires while waiting, as in a long outage, it rejoins the queue with a
  * new session.
  *
- *   const total = await withLock(client, 'jobs/nightly', async (lock) => {
- *     await report({ signal: lock.lost }); // stop when the lock is lost
+ * The signal that `work` receives fires when the lock is lost, and also when `work` has returned or thrown, before the
+ * lock is released. It thus stops tasks that `work` has left running. `lock.lost` fires only for a loss.
+ *
+ *   const total = await withLock(client, 'jobs/nightly', async (lock, signal) => {
+ *     await report({ signal }); // stop when the lock is lost
  *     await client.txn().if(lock.isOwner()).then(op.put('reports/last', 'today')).commit(); // or write only as owner
  *   });
  *
@@ -45,34 +52,34 @@ const defaultTtlSeconds = 10;
 export function withLock<T>(
   client: Client,
   name: Bytes,
-  work: (lock: Mutex) => T | Promise<T>,
+  work: (lock: Mutex, signal: AbortSignal) => T | Promise<T>,
   options?: LockOptions & { readonly ifAvailable?: false | undefined },
 ): Promise<T>;
 /** With `ifAvailable`, skips `work` and returns undefined if the lock is taken. An outage is then an error. */
 export function withLock<T>(
   client: Client,
   name: Bytes,
-  work: (lock: Mutex) => T | Promise<T>,
+  work: (lock: Mutex, signal: AbortSignal) => T | Promise<T>,
   options: LockOptions & { readonly ifAvailable?: boolean | undefined },
 ): Promise<T | undefined>;
 // `bind`, `Parameters` and `ReturnType` see only the last signature.
 export function withLock<T>(
   client: Client,
   name: Bytes,
-  work: (lock: Mutex) => T | Promise<T>,
+  work: (lock: Mutex, signal: AbortSignal) => T | Promise<T>,
   options?: LockOptions,
 ): Promise<T>;
 export async function withLock<T>(
   client: Client,
   name: Bytes,
-  work: (lock: Mutex) => T | Promise<T>,
+  work: (lock: Mutex, signal: AbortSignal) => T | Promise<T>,
   options: LockOptions & { readonly ifAvailable?: boolean | undefined } = {},
 ): Promise<T | undefined> {
   options = usableOptions(options, arguments, 3, 'withLock(client, name, work, { ttlSeconds })');
   checkClient(client, 'withLock');
   validateOptions(options, lockOptions, 'withLock');
   if (typeof work !== 'function')
-    throw new TypeError('withLock needs a function: withLock(client, name, async (lock) => { … })');
+    throw new TypeError('withLock needs a function: withLock(client, name, async (lock, signal) => { … })');
   const { signal, ttlSeconds = defaultTtlSeconds, limit = 1, ifAvailable = false } = options;
   // Revoking the lease deletes the lock's key. If no member responds, the lease expires instead.
   const close = (session: Session): Promise<void> =>
@@ -87,7 +94,7 @@ export async function withLock<T>(
       lock = limit === 1 ? new Mutex(session, name) : new Semaphore(session, name, limit);
       await (ifAvailable ? lock.tryLock({ signal }) : lock.lock({ signal }));
     } catch (error) {
-      if (session !== undefined) await close(session);
+      if (session !== undefined) await (signal?.aborted ? waitAtMost(abortedCloseMs, close(session)) : close(session));
       session = undefined;
       signal?.throwIfAborted();
       const mayPass = error instanceof LeaseExpiredError || isClusterOutageError(error);
@@ -104,15 +111,27 @@ export async function withLock<T>(
 }
 
 /** @throws LeaseExpiredError if the lock was lost before `work` finished or released it */
-async function runWhileLocked<T>(client: Client, lock: Mutex, work: (lock: Mutex) => T | Promise<T>): Promise<T> {
+async function runWhileLocked<T>(
+  client: Client,
+  lock: Mutex,
+  work: (lock: Mutex, signal: AbortSignal) => T | Promise<T>,
+): Promise<T> {
   // `unlock` marks `lock.lost` as aborted without an event, so this signal fires only for a real loss.
   const { signal: lost } = combineAbortSignals(lock.lost);
-  const result = await work(lock);
+  const key = copyBytes(lock.key);
+  const ended = new AbortController();
+  let result: T;
+  try {
+    result = await work(lock, combineAbortSignals(lost, ended.signal).signal);
+  } finally {
+    // Tasks that the work has left running must stop before another process holds the lock.
+    ended.abort();
+  }
   lost.throwIfAborted();
   if (lock.revision === 0) return result;
   // Synchronous work keeps timers and watch events from reporting a loss, so check the lease's deadline and the key.
   lock.lost.throwIfAborted();
-  const stored = await client.get(lock.key, { timeoutMs: finalCheckMs }).catch(() => undefined);
+  const stored = await client.get(key, { timeoutMs: finalCheckMs }).catch(() => undefined);
   if (stored !== undefined && lock.revision !== 0 && stored.kvs[0]?.createRevision !== lock.revision)
     throw new LeaseExpiredError("the lock's key was deleted");
   return result;

@@ -2,9 +2,10 @@
 import type { MethodDef } from '../../api/gen/methods.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
 import type { CallOptions } from '../../wire/channel.ts';
+import type { BalancerEndpoint } from '../balancer.ts';
 import { clientClosedError } from '../errors.ts';
-import { combineAbortSignals } from '../signals.ts';
-import { PassThroughLayer } from './layer.ts';
+import { allowManyAbortListeners, combineAbortSignals } from '../signals.ts';
+import { type OpenedStream, PassThroughLayer } from './layer.ts';
 
 export class BorrowedLayer extends PassThroughLayer {
   readonly #closed = new AbortController();
@@ -19,8 +20,18 @@ export class BorrowedLayer extends PassThroughLayer {
     return this.below.call(method, request, { ...options, signal }).finally(release);
   }
 
-  override stream: PassThroughLayer['stream'] = (method, options) =>
-    this.closed ? Promise.reject(clientClosedError()) : this.below.stream(method, options);
+  /** Closing ends the streams too, since clients that wrap this one are not closed with it. */
+  override async stream<Req, Res>(method: MethodDef<Req, Res>, options?: CallOptions): Promise<OpenedStream<Req, Res>> {
+    if (this.closed) throw clientClosedError();
+    allowManyAbortListeners(this.#closed.signal);
+    // A stream with its own signal is a single lease renewal, which ends by itself.
+    return this.below.stream(method, { ...options, signal: options?.signal ?? this.#closed.signal });
+  }
+
+  override streamFailed(slot: BalancerEndpoint, hangs?: boolean): void {
+    // A stream that `close` has ended says nothing about its member.
+    if (!this.closed) super.streamFailed(slot, hangs);
+  }
 
   override get closed(): boolean {
     return this.#closed.signal.aborted || this.below.closed;

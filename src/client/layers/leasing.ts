@@ -34,6 +34,7 @@ import { toBytes, type Bytes } from '../arguments.ts';
 import { onHang } from '../balancer.ts';
 import { checkClient, Client } from '../client.ts';
 import { Session } from '../concurrency/session.ts';
+import { copyKeyValue } from '../responses.ts';
 import { EtcdError } from '../errors.ts';
 import { type CallLayer, PassThroughLayer } from './layer.ts';
 import { retryDuringOutage, sendRepeatable } from '../outage.ts';
@@ -100,7 +101,7 @@ export class LeasingLayer extends PassThroughLayer {
 
   constructor(below: CallLayer, prefix: Bytes) {
     super(below);
-    this.#prefix = toBytes(prefix, 'prefix');
+    this.#prefix = copyBytes(toBytes(prefix, 'prefix'));
     this.#client = new Client(below);
   }
 
@@ -142,7 +143,9 @@ export class LeasingLayer extends PassThroughLayer {
       case KV.range.path:
         return this.#range(request as MessageInit<RangeRequest>, options);
       case KV.put.path: {
-        const put = request as MessageInit<PutRequest>;
+        // The cache must get the bytes that were sent, even if the caller reuses its buffer before the response.
+        const given = request as MessageInit<PutRequest>;
+        const put = { ...given, value: given.value && Buffer.from(given.value) };
         const txn = await this.#write({ success: [{ requestPut: put }] }, options, (id, owned, revision) =>
           this.#afterPut(put, id, owned, revision),
         );
@@ -186,7 +189,8 @@ export class LeasingLayer extends PassThroughLayer {
     if (header !== undefined) cachedHeaders.add(header);
     const count = kv === undefined ? 0 : 1;
     if (kv === undefined || r.countOnly === true) return { header, kvs: [], more: false, count };
-    return { header, kvs: [{ ...kv, value: r.keysOnly === true ? emptyBytes : kv.value }], more: false, count };
+    const copy = r.keysOnly === true ? { ...kv, key: copyBytes(kv.key), value: emptyBytes } : copyKeyValue(kv);
+    return { header, kvs: [copy], more: false, count };
   }
 
   #isCoolingDown(id: string): boolean {
@@ -573,11 +577,6 @@ function txnWriteSpans(txn: MessageInit<TxnRequest>): KeySpan[] {
   };
   for (const o of [...(txn.success ?? []), ...(txn.failure ?? [])]) walk(o);
   return out;
-}
-
-/** Copies a key-value pair, so that the cache does not keep the whole response in memory. */
-function copyKeyValue(kv: KeyValue): KeyValue {
-  return { ...kv, key: copyBytes(kv.key), value: copyBytes(kv.value) };
 }
 
 /**

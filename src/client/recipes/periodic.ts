@@ -34,7 +34,7 @@ export interface PeriodicOptions extends WaitOptions {
 
 const knownOptions = {
   ...waitOptionSchema,
-  everyMs: true,
+  everyMs: 'number',
   ttlSeconds: true,
   onError: 'function',
 } as const satisfies OptionSchema<PeriodicOptions>;

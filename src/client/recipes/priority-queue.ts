@@ -6,7 +6,7 @@
  *   __jobs/00005                   written with each item of that priority, so that two writers
  *                                  never get the same sequence number
  */
-import { utf8Bytes, utf8Text } from '../../base/bytes.ts';
+import { bytesToLatin1, utf8Bytes, utf8Text } from '../../base/bytes.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import { compare, op } from '../txn.ts';
 import type { Bytes } from '../arguments.ts';
@@ -14,6 +14,7 @@ import type { Client } from '../client.ts';
 import { callOptionSchema, validateOptions } from '../known-options.ts';
 import { keyWithPrefix, backOffAfterConflict, uniqueValue } from './keys.ts';
 import { QueueConsumer, rethrowWithPrefixes } from './queue-consumer.ts';
+import { runInTurn, stalledTurnMs, type Turn } from './turns.ts';
 import { recoverLostResponse } from '../outage.ts';
 import { responseRevision } from '../revision.ts';
 import { checkArgumentCount, usableOptions } from '../checks/ignored-arguments.ts';
@@ -44,11 +45,14 @@ export class PriorityQueue extends QueueConsumer {
     validateOptions(options, callOptionSchema, 'enqueue');
     if (!Number.isInteger(priority) || priority < 0 || priority > priorityMax)
       throw new TypeError(`a priority is a whole number from 0 to ${priorityMax}, not ${String(priority)}`);
-    await this.#enqueue(value, priority, options).catch((error: unknown) => rethrowWithPrefixes(error, this.prefix));
+    const prefix = keyWithPrefix(this.prefix, String(priority).padStart(priorityDigits, '0'));
+    const wait = { signal: options.signal, patienceMs: Math.min(stalledTurnMs, options.timeoutMs ?? Infinity) };
+    await runInTurn(this.client, `enqueue ${bytesToLatin1(prefix)}`, wait, (turn) =>
+      this.#enqueue(value, prefix, turn, options),
+    ).catch((error: unknown) => rethrowWithPrefixes(error, this.prefix));
   }
 
-  async #enqueue(value: Bytes, priority: number, options: CallOptions): Promise<void> {
-    const prefix = keyWithPrefix(this.prefix, String(priority).padStart(priorityDigits, '0'));
+  async #enqueue(value: Bytes, prefix: Uint8Array, turn: Turn, options: CallOptions): Promise<void> {
     const guard = guardKey(prefix);
     for (let attempt = 0; ; attempt++) {
       const found = await this.client
@@ -58,6 +62,7 @@ export class PriorityQueue extends QueueConsumer {
           op.get(guard),
         )
         .commit(options);
+      turn.recordResponse();
       const [last, written] = found.responses.map((r) => r.responseRange?.kvs[0]);
       const next = last === undefined ? 0 : Number(utf8Text(last.key.subarray(prefix.length + 1))) + 1;
       // An item that is taken keeps its number, and returns to its place. The guard's version counts all items so far.
@@ -74,6 +79,7 @@ export class PriorityQueue extends QueueConsumer {
         const revision = (await this.client.getOne(key, call))?.createRevision;
         return (await this.client.getText(guard, { ...call, revision })) === mark && { succeeded: true };
       });
+      turn.recordResponse();
       if (succeeded) return;
       await backOffAfterConflict(attempt, options);
     }

@@ -12,7 +12,7 @@
 import type { Compare, RequestOp } from '../../api/gen/etcdserverpb.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import { bytesToLatin1, equalBytes, utf8Bytes, utf8Text, prefixEnd } from '../../base/bytes.ts';
+import { bytesToLatin1, copyBytes, equalBytes, utf8Bytes, utf8Text, prefixEnd } from '../../base/bytes.ts';
 import type { ClientTxnResponse } from '../responses.ts';
 import { toBytes, type Bytes } from '../arguments.ts';
 import { checkClient, type Client } from '../client.ts';
@@ -24,6 +24,8 @@ import { EtcdError, LeaseExpiredError } from '../errors.ts';
 import { combineAbortSignals } from '../signals.ts';
 import { deleteIfUnchanged, keyWithPrefix, uniqueValue } from './keys.ts';
 import { Message } from './message.ts';
+import { runInTurn, stalledTurnMs, type Turn } from './turns.ts';
+import { clientClock } from '../timers.ts';
 import { responseRevision } from '../revision.ts';
 import { mayWriteHaveApplied } from '../retry.ts';
 import { type WatchedRange, waitForState } from '../range-follower.ts';
@@ -75,6 +77,12 @@ export class TakenItem extends Message {
   }
 }
 
+/** The first item of a queue, and a name under which it can be taken. */
+interface FirstItem {
+  readonly kv: KeyValue;
+  readonly name: Uint8Array;
+}
+
 type RequeueOps = (key: Uint8Array) => MessageInit<RequestOp>[];
 
 /** The next name after one that is in use. It reads as the same number, and sorts before the next number. */
@@ -119,17 +127,22 @@ export abstract class QueueConsumer {
     options = usableOptions(options, arguments, 0, 'queue.dequeue({ signal })');
     validateOptions(options, waitOptionSchema, 'dequeue');
     for (;;) {
-      const { kv } = await this.#first(options, false);
-      // Do not pass the abort signal: once the item is deleted, the caller must receive it.
-      const remove = (): Promise<boolean> => deleteIfUnchanged(this.client, kv);
-      // If a second attempt finds the item gone, nothing shows which consumer removed it.
-      const isRemoved = await recoverLostResponse(remove(), {}, remove).catch(async (error: unknown) => {
-        if (!isClusterOutageError(error) || mayWriteHaveApplied(error)) throw error;
-        await pauseBeforeRetry('queue', error, options.signal);
-        return false;
-      });
-      if (isRemoved) return new Message(kv.value, kv.modRevision);
+      const message = await this.#tryFirst('dequeue', options, ({ kv }) => this.#remove(kv, options));
+      if (message !== undefined) return message;
     }
+  }
+
+  /** Returns undefined if another consumer has removed the item. */
+  async #remove(kv: KeyValue, options: WaitOptions): Promise<Message | undefined> {
+    // Do not pass the abort signal: once the item is deleted, the caller must receive it.
+    const remove = (): Promise<boolean> => deleteIfUnchanged(this.client, kv);
+    // If a second attempt finds the item gone, nothing shows which consumer removed it.
+    const isRemoved = await recoverLostResponse(remove(), {}, remove).catch(async (error: unknown) => {
+      if (!isClusterOutageError(error) || mayWriteHaveApplied(error)) throw error;
+      await pauseBeforeRetry('queue', error, options.signal);
+      return false;
+    });
+    return isRemoved ? new Message(kv.value, kv.modRevision) : undefined;
   }
 
   /**
@@ -147,38 +160,57 @@ export abstract class QueueConsumer {
   async #take(session: Session, options: WaitOptions): Promise<TakenItem> {
     for (;;) {
       const { signal, release } = combineAbortSignals(options.signal, session.lost);
-      const { kv, name } = await this.#first({ signal }, true).finally(release);
-      const [taken, taker] = [Buffer.concat([this.#taken, name]), Buffer.concat([this.#taker, name])];
-      // Store a unique value with the claim, so that a retry can recognise that its earlier attempt succeeded although
-      // the response was lost. Otherwise this session would hold the item without ever processing it.
-      const mark = uniqueValue();
-      const claim = this.client
-        .txn()
-        .if(
-          compare.modRevision(kv.key, '=', kv.modRevision),
-          compare.version(taken, '=', 0),
-          compare.version(taker, '=', 0),
-        )
-        .then(op.delete(kv.key), op.put(taken, kv.value), op.put(taker, mark, { lease: session.lease }))
-        .else(op.get(taker));
-      const move = (): Promise<ClientTxnResponse> =>
-        sendRepeatable({}, (call) => claim.commit(call), kv.value.length).catch(rethrowAsLeaseExpired);
-      const { succeeded, header, responses } = await retryDuringOutage('queue', move, session.lost);
-      const found = succeeded ? undefined : responses[0]?.responseRange?.kvs[0];
-      if (!succeeded && (found === undefined || utf8Text(found.value) !== mark)) continue;
-      const mine = compare.createRevision(taker, '=', found?.createRevision ?? responseRevision({ header }));
-      return new TakenItem(kv.value, kv.modRevision, async (back) => {
-        const end = async (again: boolean): Promise<boolean> => {
-          const { succeeded, isResent } = await this.#endClaim([mine], name, back ? kv : undefined);
-          if (succeeded || !(again || isResent) || session.lost.aborted) return succeeded;
-          // On a retry, a failed condition also counts as success if the lease is still alive: only another attempt can
-          // have deleted the `taker` key. The session does not notice a revoked lease until its next renewal.
-          return (await this.client.leaseTimeToLive(session.lease)).TTL >= 0;
-        };
-        if (!(await retryDuringOutage('queue', end, session.lost)))
-          throw new LeaseExpiredError('the item went back to the queue: its session was lost');
-      });
+      const item = await this.#tryFirst('take', { signal }, (first) => this.#claim(first, session)).finally(release);
+      if (item !== undefined) return item;
     }
+  }
+
+  /** Waits for an item, and tries to consume it. The consumers of one client do that one after another. */
+  #tryFirst<T>(
+    method: 'take' | 'dequeue',
+    options: WaitOptions,
+    consume: (first: FirstItem) => Promise<T>,
+  ): Promise<T> {
+    return runInTurn(this.client, `${method} ${bytesToLatin1(this.prefix)}`, options, async (turn) => {
+      const first = await this.#first(options, method === 'take', turn);
+      const stalled = clientClock.after(stalledTurnMs, turn.pass);
+      return consume(first).finally(() => stalled.cancel());
+    });
+  }
+
+  /** Returns undefined if another consumer has taken the item. */
+  async #claim({ kv, name }: FirstItem, session: Session): Promise<TakenItem | undefined> {
+    const [taken, taker] = [Buffer.concat([this.#taken, name]), Buffer.concat([this.#taker, name])];
+    // Store a unique value with the claim, so that a retry can recognise that its earlier attempt succeeded although
+    // the response was lost. Otherwise this session would hold the item without ever processing it.
+    const mark = uniqueValue();
+    const claim = this.client
+      .txn()
+      .if(
+        compare.modRevision(kv.key, '=', kv.modRevision),
+        compare.version(taken, '=', 0),
+        compare.version(taker, '=', 0),
+      )
+      .then(op.delete(kv.key), op.put(taken, kv.value), op.put(taker, mark, { lease: session.lease }))
+      .else(op.get(taker));
+    const move = (): Promise<ClientTxnResponse> =>
+      sendRepeatable({}, (call) => claim.commit(call), kv.value.length).catch(rethrowAsLeaseExpired);
+    const { succeeded, header, responses } = await retryDuringOutage('queue', move, session.lost);
+    const found = succeeded ? undefined : responses[0]?.responseRange?.kvs[0];
+    if (!succeeded && (found === undefined || utf8Text(found.value) !== mark)) return undefined;
+    const mine = compare.createRevision(taker, '=', found?.createRevision ?? responseRevision({ header }));
+    // The caller may change its bytes, and `putBack` must still return the original.
+    return new TakenItem(copyBytes(kv.value), kv.modRevision, async (back) => {
+      const end = async (again: boolean): Promise<boolean> => {
+        const { succeeded, isResent } = await this.#endClaim([mine], name, back ? kv : undefined);
+        if (succeeded || !(again || isResent) || session.lost.aborted) return succeeded;
+        // On a retry, a failed condition also counts as success if the lease is still alive: only another attempt can
+        // have deleted the `taker` key. The session does not notice a revoked lease until its next renewal.
+        return (await this.client.leaseTimeToLive(session.lease)).TTL >= 0;
+      };
+      if (!(await retryDuringOutage('queue', end, session.lost)))
+        throw new LeaseExpiredError('the item went back to the queue: its session was lost');
+    });
   }
 
   /** Deletes the keys of a taken item if the conditions hold. With `back`, also returns it to the queue. */
@@ -217,25 +249,25 @@ export abstract class QueueConsumer {
   }
 
   /**
-   * Waits until the queue has an item, and returns it with a name under which it can be taken.
+   * Waits until the queue has an item.
    * @param withTaken  also requeues items whose consumer has died. `dequeue` does not set this, since it must work
    * without permission for the `__NAME/` keys
    */
-  async #first(
-    options: WaitOptions,
-    withTaken: boolean,
-  ): Promise<{ readonly kv: KeyValue; readonly name: Uint8Array }> {
+  async #first(options: WaitOptions, withTaken: boolean, turn: Turn): Promise<FirstItem> {
     const aside = withTaken
       ? [this.#taken, this.#taker].map((key) => op.get(key, { prefix: true, keysOnly: true }))
       : [];
     const rereadOn: WatchedRange[] = [{ key: this.prefix, rangeEnd: prefixEnd(this.prefix), only: 'put' }];
     if (withTaken) rereadOn.push({ key: this.#taker, rangeEnd: prefixEnd(this.#taker), only: 'delete' });
-    return waitForState(this.client, { operation: 'queue', signal: options.signal }, async () => {
+    // A consumer that has waited for its turn outlasts an outage, as one that has waited for an item does.
+    const retries = turn.wasReached ? 'outages' : undefined;
+    return waitForState(this.client, { operation: 'queue', signal: options.signal, retries }, async () => {
       for (;;) {
         const { responses, header } = await this.client
           .txn()
           .then(op.get(this.prefix, { prefix: true, sort: { by: this.#sort, order: 'ASCEND' }, limit: 1 }), ...aside)
           .commit(options);
+        turn.recordResponse();
         const [items = [], taken = [], takers = []] = responses.map((r) => r.responseRange?.kvs ?? []);
         if (await this.#putBack(taken, takers)) continue;
         const [kv] = items;

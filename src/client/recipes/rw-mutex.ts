@@ -95,6 +95,10 @@ export class RWMutex {
     ]);
   }
 
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.unlock();
+  }
+
   async #release(held: LockKeyMonitor, options: CallOptions): Promise<void> {
     const remove = async (rest: CallOptions): Promise<void> => {
       await sendRepeatable(rest, (call) => this.#session.client.delete(held.key, call));
@@ -127,13 +131,16 @@ export class RWMutex {
   }
 
   async #acquire(acquisition: Acquisition, kind: string, before: string, options: WaitOptions): Promise<void> {
-    if (this.#held !== undefined)
+    if (this.#holds.some((held) => !held.isDeleted || this.#leaving.has(held)))
       throw new ErrorWithReason('already locked: use another RWMutex', { reason: 'alreadyLocked' });
     const { client, lost, lease } = this.#session;
     const { signal, release } = combineAbortSignals(options.signal, lost);
     signal.throwIfAborted();
+    const lostHolds = this.#holds.splice(0);
     let key = keyWithPrefix(this.#prefix, kind + uniqueTimestampName());
     const join = async (): Promise<number> => {
+      // A hold also counts as lost if its key can no longer be watched. That key would block this call.
+      for (const held of lostHolds) await leaveLockQueue(this.#session, held.key);
       for (;;) {
         const write = createKeyIfAbsent(client, key, '', { lease, signal });
         const revision = await withLateWriteCleanup(this.#session, key, write);

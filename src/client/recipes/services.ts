@@ -56,7 +56,7 @@ export async function registerService(
   service: string,
   address: string,
   options: RegistrationOptions = {},
-): Promise<Registration> {
+): Promise<Registration & AsyncDisposable> {
   options = usableOptions(options, arguments, 3, 'registerService(client, name, address, { ttlSeconds, metadata })');
   checkClient(client, 'registerService');
   validateOptions(options, knownOptions, 'registerService');
@@ -67,7 +67,7 @@ export async function registerService(
   const ttlSeconds = options.ttlSeconds ?? ttlSecondsDefault;
   warnOfEmptiedObjects(key, metadata, 'registerService');
   const kept = await keepKeys(client, [{ key, value: formatEndpoint(address, metadata) }], { ttlSeconds, signal });
-  return { close: () => kept.close() };
+  return { close: () => kept.close(), [Symbol.asyncDispose]: () => kept.close() };
 }
 
 /** The value of an endpoint's key. */
@@ -145,7 +145,11 @@ export interface Service {
  *   const web = await discoverService(client, 'web');
  *   await fetch(`http://${web.pick()?.address}/`);
  */
-export async function discoverService(client: Client, service: string, options: WaitOptions = {}): Promise<Service> {
+export async function discoverService(
+  client: Client,
+  service: string,
+  options: WaitOptions = {},
+): Promise<Service & Disposable> {
   options = usableOptions(options, arguments, 2, 'discoverService(client, name, { signal })');
   checkClient(client, 'discoverService');
   validateOptions(options, waitOptionSchema, 'discoverService');
@@ -163,6 +167,7 @@ export async function discoverService(client: Client, service: string, options: 
     },
     pick: () => current()[picks++ % current().length],
     close: () => view.close(),
+    [Symbol.dispose]: () => view.close(),
   };
 }
 
