@@ -31,6 +31,8 @@ import type { KeyValue } from '../../api/gen/mvccpb.ts';
 
 /** Interval at which the number of copied keys is printed, ms. */
 const reportMs = 30_000;
+/** The largest message that gRPC implementations handle. */
+const messageBytesMax = 2 ** 31 - 1;
 
 async function resolveDestinationLogin({
   flags,
@@ -61,9 +63,10 @@ async function connectDestination(inv: CommandInvocation<MirrorFlags>, endpoint:
   const login = await resolveDestinationLogin(inv);
   const source = await inv.clientOptions();
   const endpoints = inv.isTsetcd ? endpoint.split(',') : [endpoint];
-  const client = inv.scope.own(
-    new Client(secondConnectionOptions(source, endpoints, { ...login, tls, denials: inv.denials })),
-  );
+  const options = secondConnectionOptions(source, endpoints, { ...login, tls, denials: inv.denials });
+  // A standby must get every value that it accepts, so etcdctl's default limit does not apply.
+  const isUnlimited = flags.bool('sync') && flags.int('max-request-bytes') <= 0;
+  const client = inv.scope.own(new Client(isUnlimited ? { ...options, sendBytesMax: messageBytesMax } : options));
   try {
     // A synchronizing mirror logs in with its first call, so that it also waits for a destination that is down.
     if (user !== '' && !flags.bool('sync')) await client.connection.login(flags.duration('dial-timeout'));

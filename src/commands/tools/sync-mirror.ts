@@ -2,15 +2,16 @@
 import { Compare_CompareTarget as Target } from '../../api/gen/etcdserverpb.ts';
 import { KV } from '../../api/gen/methods.ts';
 import { RpcError } from '../../api/status.ts';
-import { emptyBytes, utf8Text } from '../../base/bytes.ts';
+import { emptyBytes, hasPrefix, utf8Text } from '../../base/bytes.ts';
 import { formatDuration } from '../../base/duration.ts';
 import { quote } from '../../base/text/quote.ts';
-import { demotedKey, promotedKey } from '../../bulk/mirror-keys.ts';
-import { findEtcdErrorName } from '../../bulk/txn-splitter.ts';
+import { demotedKey, mirrorKeysPrefix, promotedKey } from '../../bulk/mirror-keys.ts';
+import { findEtcdErrorName, isTxnTooLarge } from '../../bulk/txn-splitter.ts';
 import { etcdErrorName } from '../../client/errors.ts';
 import type { Client } from '../../client/client.ts';
 import { processClock } from '../../host/process-clock.ts';
 import { serveJobMetrics } from '../../ops/job-metrics-server.ts';
+import { rangeOfPrefix } from '../../ops/mirror/compare.ts';
 import { MarkerLeases } from '../../ops/mirror/marker.ts';
 import { planMirror, type PlanOptions } from '../../ops/mirror/plan.ts';
 import { findMarker, type MirrorRecord, parseRecord, readMirrorKeys, recordKey } from '../../ops/mirror/record.ts';
@@ -18,6 +19,7 @@ import { explainRefusal } from '../../ops/mirror/refusal.ts';
 import { SideError } from '../../ops/mirror/side.ts';
 import { MirrorStatus } from '../../ops/mirror/status.ts';
 import { describeSideError, SyncMirror, type SyncMirrorOptions } from '../../ops/mirror/sync-mirror.ts';
+import { describeTakenItem, findTakenItem } from '../../ops/mirror/taken-items.ts';
 import { describeUnreachable, hintsByReason } from '../cli/errors/explain-error.ts';
 import { writeStderr } from '../process/output.ts';
 import { createStopSignal } from '../process/signals.ts';
@@ -31,12 +33,15 @@ const mirrorHints: Readonly<Record<string, string>> = {
   futureRev: 'comparing again',
 };
 
+const tooLargeHint = "raise --max-request-bytes on the destination's members, and on this command if you have set it";
+
 /** Returns the cause of a failed call or its remedy, with the flags of the side that failed. */
 function explainFailure(error: unknown, { endpoints }: Client, isDestination: boolean): string | undefined {
   if (!(error instanceof RpcError)) return undefined;
   // The calls of a mirror have different timeouts.
   const hint =
     mirrorHints[etcdErrorName(error.status)] ??
+    (isDestination && isTxnTooLarge(error) ? tooLargeHint : undefined) ??
     describeUnreachable(error, endpoints.join(', '), 0)?.replace(' within 0 s', '');
   return isDestination ? hint?.replace(/--(cacert|cert|key|user)\b/g, '--dest-$1') : hint;
 }
@@ -68,21 +73,37 @@ export async function previewSync(options: PlanOptions, timeoutMs: number): Prom
     });
     const { created, changed, deleted, unchanged } = effect;
     const verdict = refusal === undefined ? [] : [`the mirror would refuse, because ${explainRefusal(refusal)}`];
-    return { items: [...verdict, ...details], counts: { created, changed, deleted, unchanged, refusal } };
+    const taken = await findTakenItem(options.source, { timeoutMs });
+    const warnings = taken === undefined ? [] : [describeTakenItem(taken, options.source)];
+    return { items: [...verdict, ...details, ...warnings], counts: { created, changed, deleted, unchanged, refusal } };
   } catch (error) {
     throw error instanceof SideError ? new Error(describeSideError(error, withHints(options))) : error;
   }
 }
 
-/** Says how complete and how old each copy in a cluster is. */
+/** Returns the number of keys under a prefix, without the mirrors' own; undefined if they cannot be read. */
+async function countKeys(client: Client, prefix: Uint8Array, timeoutMs: number): Promise<number | undefined> {
+  const count = async (under: Uint8Array): Promise<number> =>
+    (await client.call(KV.range, { ...rangeOfPrefix(under), countOnly: true }, { timeoutMs })).count;
+  try {
+    return (await count(prefix)) - (hasPrefix(mirrorKeysPrefix, prefix) ? await count(mirrorKeysPrefix) : 0);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Says how complete, how old and how large each copy in a cluster is. */
 export async function reportCopies(client: Client, timeoutMs: number): Promise<MirrorReport> {
   const { records } = await readMirrorKeys({ client, prefix: emptyBytes }, { timeoutMs }).catch(
     ({ cause }: SideError) => Promise.reject(cause),
   );
   const items = records.length === 0 ? ['Warning: this cluster holds no copy: no --sync mirror has written to it'] : [];
-  const copies = records.map((stored) => {
+  const prefixes = records.map(({ key }) => key.subarray(recordKey(emptyBytes).length));
+  const counts = await Promise.all(prefixes.map((prefix) => countKeys(client, prefix, timeoutMs)));
+  const copies = records.map((stored, i) => {
     const { revision, timeMs, isPartial } = parseRecord(stored);
-    const prefix = stored.key.subarray(recordKey(emptyBytes).length);
+    const [prefix = emptyBytes, keys] = [prefixes[i], counts[i]];
+    const size = keys === undefined ? '' : `; keys: ${keys}`;
     const complete = revision > 0 && isPartial !== true;
     const ageSeconds = timeMs && Math.max(0, Math.round((processClock.wall() - timeMs) / 1000));
     const age =
@@ -91,10 +112,10 @@ export async function reportCopies(client: Client, timeoutMs: number): Promise<M
         : `it was last known to be current ${formatDuration(ageSeconds * 1000)} ago`;
     items.push(
       complete
-        ? `the copy of the prefix ${quote(prefix)} is complete up to source revision ${revision}; ${age}`
-        : `Warning: the copy of the prefix ${quote(prefix)} is incomplete, since its last comparison did not finish; ${age}`,
+        ? `the copy of the prefix ${quote(prefix)} is complete up to source revision ${revision}; ${age}${size}`
+        : `Warning: the copy of the prefix ${quote(prefix)} is incomplete, since its last comparison did not finish; ${age}${size}`,
     );
-    return { prefix: utf8Text(prefix), complete, revision, ageSeconds };
+    return { prefix: utf8Text(prefix), complete, revision, ageSeconds, keys };
   });
   return { items, counts: { copies } };
 }

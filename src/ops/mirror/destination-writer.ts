@@ -75,6 +75,13 @@ export class DestinationWriter {
     return this.#record;
   }
 
+  /** Whether another client is known to have written this revision of the destination. */
+  isForeignRevision(revision: number): boolean {
+    const [oldest = Infinity] = this.#ownRevisions;
+    const knownAfter = this.#ownRevisions.size < ownRevisionsMax ? this.#options.revision : oldest;
+    return revision > knownAfter && !this.#ownRevisions.has(revision);
+  }
+
   /**
    * Writes source transactions as one. If that exceeds the destination's limits, splits between them, and within one
    * only if it is too large by itself.
@@ -112,6 +119,7 @@ export class DestinationWriter {
       `write ${quote(changes[0]?.key ?? this.#key)}${changes.length > 1 ? ' and other keys' : ''}`,
       [{ requestPut: { key: this.#key, value: stored } }, ...nest(ops, this.#options.txnOpsMax)],
       stored,
+      changes.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0), 0),
     );
     [this.#record, this.#stored] = [record, stored];
     this.#ownRevisions.add(revision);
@@ -120,13 +128,18 @@ export class DestinationWriter {
     if (revision === this.#soleWriterUpTo + 1) this.#soleWriterUpTo = revision;
   }
 
-  /** @param next  the record that `success` writes. If it is found, an attempt whose response was lost has succeeded */
+  /**
+   * @param next  the record that `success` writes. If it is found, an attempt whose response was lost has succeeded
+   * @param bytes  the size of the changes. The timeout is meant for one batch, and grows for more
+   */
   async #guarded(
     action: string,
     success: MessageInit<RequestOp>[],
     next?: Uint8Array,
+    bytes = 0,
   ): Promise<{ readonly revision: number }> {
     const { destination, call, onFailure, revision } = this.#options;
+    const timeoutMs = call.timeoutMs && call.timeoutMs * Math.max(1, bytes / batchBytesMax);
     const isAbsent = { target: Target.VERSION, version: 0 };
     const isUnchanged = this.#stored === undefined ? isAbsent : { target: Target.VALUE, value: this.#stored };
     const compare = [
@@ -144,7 +157,7 @@ export class DestinationWriter {
     const { succeeded, header, responses } = await retryDuringOutage(
       'make-mirror',
       () =>
-        destination.client.call(KV.txn, txn, call).catch((error: unknown) => {
+        destination.client.call(KV.txn, txn, { ...call, timeoutMs }).catch((error: unknown) => {
           onFailure(new SideError(destination, action, error));
           throw error;
         }),

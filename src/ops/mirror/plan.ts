@@ -26,6 +26,7 @@ export interface MirrorPlan {
   /** The source's revision that was compared. */
   readonly header: ResponseHeader;
   readonly refusal: MirrorRefusal | undefined;
+  readonly copyOf: Pairing['copyOf'];
   /** Complete after a refusal, or with `countsAll`. `details` has the same as lines of text. */
   readonly effect: Effect;
   readonly details: readonly string[];
@@ -99,7 +100,7 @@ export async function planMirror(
     );
   if (refusal === 'mirrorSourceReset' && pairing.isSourceRecordDenied)
     details.push('if you have failed back to the source, let its user read "tsetcd-mirror/", which has the proof');
-  return { header, refusal, effect, details, readPairs };
+  return { header, refusal, copyOf, effect, details, readPairs };
 }
 
 const describeSide = ({ client, prefix }: MirrorSide, { revision }: ResponseHeader, keys: number): string =>

@@ -28,6 +28,8 @@ import {
 import { refusalError } from './refusal.ts';
 import { ContinuityLost, grantLease, isOneCluster, readLeaseTtl, SideError } from './side.ts';
 import { type MirrorStatus, waitingForOtherMirror } from './status.ts';
+import { describeTakenItem, waitForTakenItem } from './taken-items.ts';
+import { detectForeignChanges, UndoneWrites } from './undone-writes.ts';
 
 /** Interval at which both clusters are checked, ms. */
 const pollMs = 1000;
@@ -58,7 +60,10 @@ export class SyncMirror {
   readonly #options: SyncMirrorOptions;
   readonly #markers: MarkerLeases;
   readonly #deleteLimit: DeleteLimit;
+  readonly #undone: UndoneWrites;
   #isForced: boolean;
+  /** Ends the search for taken items; undefined until the source was first reached. */
+  #takenItemSearch: AbortController | undefined;
   /** The lease of this mirror's latest round; undefined before the first. */
   #lease: bigint | undefined;
   #feed: ChangeFeed | undefined;
@@ -72,6 +77,7 @@ export class SyncMirror {
       return stored && findMarker(parseRecord(stored));
     });
     this.#deleteLimit = new DeleteLimit(options.deletesMax, options.sumsBatches ?? false);
+    this.#undone = new UndoneWrites(options.log);
     this.#isForced = options.force;
   }
 
@@ -83,6 +89,7 @@ export class SyncMirror {
       while (!stop.aborted) await this.#tryRound(stop);
     } finally {
       ended.abort();
+      this.#takenItemSearch?.abort();
     }
   }
 
@@ -138,6 +145,11 @@ export class SyncMirror {
       );
     }
     this.#lease = BigInt(`0x${lease}`);
+    if (this.#takenItemSearch === undefined) void this.#warnOfTakenItems();
+    // A fail-back replaces what clients wrote to the former primary, and `--force` has its own message.
+    const isStandby = !this.#isForced && (plan.copyOf === 'source' || plan.copyOf === 'nothing');
+    const isForeign = isStandby ? detectForeignChanges(stored, this.#writer, target.header.revision) : () => false;
+    this.#undone.begin(isForeign, target.header.revision);
     const revision = Math.min(previous?.revision ?? 0, header.revision);
     const writer = new DestinationWriter({
       destination,
@@ -160,7 +172,7 @@ export class SyncMirror {
     await writer.write(records.filter((other) => other !== stored).map(({ key }) => [{ key, value: undefined }]));
     this.#writer = writer;
     await this.#markers.retirePredecessor(markerLease);
-    const changed = await writeDifferences(plan.readPairs(), writer, this.#describeCopy(header.revision));
+    const changed = await writeDifferences(plan.readPairs(), writer, this.#undone, this.#describeCopy(header.revision));
     if (this.#isForced)
       log(
         `remove --force before the next start. Until a compaction, the destination has its former keys at revision ${target.header.revision}`,
@@ -174,6 +186,14 @@ export class SyncMirror {
     status.copied(header.revision);
     status.interruption = undefined;
     await this.#follow(feed, writer, call);
+  }
+
+  async #warnOfTakenItems(): Promise<void> {
+    const { source, log } = this.#options;
+    const search = (this.#takenItemSearch = new AbortController());
+    const key = await waitForTakenItem(source, { signal: search.signal, timeoutMs: callMs });
+    search.abort();
+    if (key !== undefined) log(describeTakenItem(key, source));
   }
 
   /** A restored destination may have the record of an earlier version. This mirror's own marker then vouches for it. */
@@ -277,22 +297,28 @@ export function describeSideError(
 async function writeDifferences(
   pairs: AsyncIterable<KeyPair>,
   writer: DestinationWriter,
+  undone: UndoneWrites,
   complete: Partial<MirrorRecord>,
 ): Promise<number> {
   const batch: Change[] = [];
   let [bytes, changed] = [0, 0];
-  for await (const { key, original, isEqual } of pairs) {
+  for await (const pair of pairs) {
+    const { key, original, isEqual } = pair;
     if (isEqual) continue;
     // A view would keep its whole page in memory.
     const change = { key, value: original && Buffer.from(original.value) };
     if (bytes + changeBytes(change) > batchBytesMax) {
+      undone.announce();
       await writer.write([batch.splice(0)], { isPartial: true });
       bytes = 0;
     }
+    undone.add(pair);
     batch.push(change);
     bytes += changeBytes(change);
     changed++;
   }
+  undone.announce();
   await writer.write([batch], complete);
+  undone.end();
   return changed;
 }

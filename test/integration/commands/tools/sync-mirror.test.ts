@@ -3,6 +3,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { KV } from '../../../../src/api/gen/methods.ts';
 import { CliFixture } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/scratch.ts';
 import { unreachableEndpoint } from '../../../support/unreachable-endpoint.ts';
@@ -39,6 +40,57 @@ describe('make-mirror', { timeout: 60_000 }, () => {
     expect((await from.run(mirror('--promote'))).stderr).toMatch(
       new RegExp(`"a/" is complete up to source revision ${revision}; .* \\d+s ago`),
     );
+  });
+
+  it('warns of taken queue items outside the prefix, also if one is taken later and only briefly', async () => {
+    await from.put({ 'a/1': 'x', '__a/jobs/00005': '' });
+    const running = from.start(mirror('--sync', '--prefix=a/'));
+    await expect.poll(() => running.stderr, soon).toContain('following the source');
+    expect(running.stderr).not.toContain('Warning');
+    await from.put({ '__a/jobs/taken/1': 'job' });
+    await from.member.client.delete('__a/jobs/taken/1');
+    await expect.poll(() => running.stderr, soon).toMatch(/Warning: .* "__a\/jobs\/taken\/1"/);
+    running.interrupt();
+    await running.done;
+    await from.put({ '__a/jobs/taken/2': 'job' });
+    expect(await from.ok(mirror('--sync', '--prefix=a/', '--dry-run'))).toContain('"__a/jobs/taken/2"');
+    expect(await from.ok(mirror('--sync', '--dry-run'))).not.toContain('Warning');
+  });
+
+  it("logs the keys and the revision of other clients' writes that it undoes, but not the source's changes", async () => {
+    await from.put({ 'a/1': 'x', 'a/2': 'x', 'a/3': 'x', 'a/4': 'x' });
+    async function sync(meanwhile = async (_: { stderr: string }) => {}): Promise<string> {
+      const running = from.start(mirror('--sync', '--prefix=a/'));
+      await expect.poll(() => running.stderr, soon).toContain('in sync');
+      await meanwhile(running).finally(() => running.interrupt());
+      return (await running.done).stderr;
+    }
+    await sync();
+    await from.put({ 'a/1': 'changed' });
+    await from.member.client.delete('a/2');
+    expect(await sync()).not.toContain('Warning');
+    await to.member.client.delete('a/3');
+    const revision = await to.put({ 'a/order': 'paid' });
+    expect(await sync()).toMatch(new RegExp(`"a/3", "a/order"\\. .* rollback --to ${revision} .*undone: 2`, 's'));
+    await sync(async (running) => {
+      await to.put({ 'a/stray': 'x' });
+      await from.put({ 'a/4': 'changed' });
+      await expect.poll(() => running.stderr, soon).toMatch(/such as to "a\/stray"\./);
+    });
+  });
+
+  it('mirrors a value above 2 MiB that the destination accepts, and splits a transaction that it does not', async () => {
+    const [large, limited] = await Promise.all(
+      [10, 4].map((mebibytes) => CliFixture.open({ 'max-request-bytes': String(mebibytes * 2 ** 20) })),
+    );
+    const running = large.start(['make-mirror', '--sync', ...limited.member.endpoints]);
+    await expect.poll(() => running.stderr, soon).toContain('in sync');
+    const success = ['a', 'b'].map((key) => ({ requestPut: { key: Buffer.from(key), value: Buffer.alloc(3e6) } }));
+    await large.member.client.call(KV.txn, { success });
+    await expect.poll(async () => (await limited.member.client.get('b', { countOnly: true })).count, soon).toBe(1);
+    running.interrupt();
+    await running.done;
+    expect(await large.ok(['make-mirror', '--promote', '--dry-run', ...limited.member.endpoints])).toContain('keys: 2');
   });
 
   it('warns when it promotes an absent or incomplete copy', async () => {

@@ -13,7 +13,7 @@ import { MarkerLeases } from '../../../../src/ops/mirror/marker.ts';
 import { MirrorStatus } from '../../../../src/ops/mirror/status.ts';
 import { SyncMirror, type SyncMirrorOptions } from '../../../../src/ops/mirror/sync-mirror.ts';
 import { startMemoryTarget } from '../../../support/recovery/memory-target.ts';
-import { until } from '../../../support/wait.mjs';
+import { sleep, until } from '../../../support/wait.mjs';
 
 async function startSide({ onTestFinished }: TestContext, prefix: string, flags = {}) {
   const cluster = await startMemoryTarget({ members: 1, flags });
@@ -132,6 +132,25 @@ describe.concurrent('make-mirror --sync', { timeout: 120_000 }, () => {
       );
     },
   );
+
+  it('logs a stray write that it undoes, if that was made while it waited for the source', async (context) => {
+    const { source, destination, mirror, converged } = await setUp(context);
+    await source.client.put('a/key', 'v');
+    const first = mirror();
+    await first.ready();
+    await first.kill();
+    const call = source.client.call.bind(source.client);
+    let stray: Promise<unknown> | undefined;
+    vi.spyOn(source.client, 'call').mockImplementation(async (...args) => {
+      // The mirror has read the destination's revision by now.
+      await (stray ??= sleep(500).then(() => destination.client.put('b/stray', 'v')));
+      return call(...args);
+    });
+    const log = vi.fn();
+    await mirror({ log }).ready();
+    await converged();
+    expect(log.mock.calls.join()).toContain('"b/stray"');
+  });
 
   it('notices a restore of the source between the comparison and the watch', async (context) => {
     const { source, destination, mirror } = await setUp(context);
