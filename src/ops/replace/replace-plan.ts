@@ -31,6 +31,20 @@ export const toPrintableText = (text: string): string => quoteIfUnprintable(argu
 export const describeStrayMember = ({ ID, peerURLs }: Member): string =>
   `${formatUnpaddedHexId(ID)} at ${peerURLs.join(',')}, which was added before and never started`;
 
+/** Names the learners that may keep the new member from being added. The API does not show the cluster's limit. */
+export function describeOtherLearners(learners: readonly Member[]): string {
+  const names = learners.map((m) => (m.name === '' ? formatUnpaddedHexId(m.ID) : toPrintableText(m.name))).join(', ');
+  const [are, them] = learners.length === 1 ? ['is a learner', 'it'] : ['are learners', 'one'];
+  return (
+    `${names} ${are}, so the new member can be added only if --max-learners (default 1) is at least ${learners.length + 1} on all members. ` +
+    `Otherwise raise that limit, or remove ${them} for now, unless it is about to be promoted`
+  );
+}
+
+/** The learners that will still be members when the new one is added. */
+export const listOtherLearners = ({ members, old, next, stray }: ReplacementPlan): Member[] =>
+  next === undefined ? members.filter((m) => m.isLearner && m !== old && m !== stray) : [];
+
 export interface ReplacementRequest {
   /** Name or id of the old member. */
   readonly old: string;
@@ -153,7 +167,9 @@ export class ReplacementPlanner {
    */
   async checkAgain(plan: ReplacementPlan): Promise<void> {
     const describeSteps = (p: ReplacementPlan): string =>
-      (this.previewAction(p).items ?? []).map((item) => `  ${item}\n`).join('');
+      this.#listSteps(p)
+        .map((item) => `  ${item}\n`)
+        .join('');
     const now = describeSteps(await this.plan());
     if (now !== describeSteps(plan))
       throw new OperationError(
@@ -290,7 +306,14 @@ export class ReplacementPlanner {
     );
   }
 
-  previewAction({ members, was: old, stray, change }: ReplacementPlan): ActionPreview {
+  previewAction(plan: ReplacementPlan): ActionPreview {
+    const learners = listOtherLearners(plan);
+    const warnings = learners.length === 0 ? [] : [`Warning: ${describeOtherLearners(learners)}`];
+    const action = `change a cluster of ${plan.members.length}, in this order`;
+    return { action, items: [...this.#listSteps(plan), ...warnings] };
+  }
+
+  #listSteps({ was: old, stray, change }: ReplacementPlan): string[] {
     const add = `add ${toPrintableText(this.name)} at ${this.urls.join(',')} as a learner, and promote it when it has caught up`;
     const why =
       old === undefined || old.why === ''
@@ -301,7 +324,7 @@ export class ReplacementPlanner {
     const remove = `remove ${toPrintableText(this.old)}${why}`;
     const anew = stray === undefined ? [add] : [`remove ${describeStrayMember(stray)}`, add];
     const steps = old === undefined ? anew : mustRemoveOldMemberFirst(old) ? [remove, ...anew] : [...anew, remove];
-    return { action: `change a cluster of ${members.length}, in this order`, items: [...steps, change.text] };
+    return [...steps, change.text];
   }
 }
 

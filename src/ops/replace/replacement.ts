@@ -3,6 +3,7 @@ import type { Member } from '../../api/gen/etcdserverpb.ts';
 import { Auth, Cluster, Maintenance } from '../../api/gen/methods.ts';
 import { RpcError } from '../../api/status.ts';
 import { type MemberHealth, canCountOnForQuorum } from '../../client/health/presence.ts';
+import { findEtcdErrorName } from '../../bulk/txn-splitter.ts';
 import { isMemberUnreachableError } from '../list-members.ts';
 import { completeMemberRemovalRecord, saveMemberRemovalRecord } from './removal-record.ts';
 import {
@@ -11,7 +12,9 @@ import {
   isUnhealthyClusterError,
   ReplacementPlanner,
   toPrintableText,
+  describeOtherLearners,
   describeStrayMember,
+  listOtherLearners,
   type ReplacementRequest,
 } from './replace-plan.ts';
 import { promoteLearner } from '../promote.ts';
@@ -93,6 +96,12 @@ export class Replacement {
     if (wasPrompted) await this.#planner.checkAgain(plan);
     this.#planner.checkFaultTolerance(change);
     this.#reporter.log(change.text);
+    const learners = listOtherLearners(plan);
+    if (learners.length > 0 && !wasPrompted) this.#reporter.log(`Warning: ${describeOtherLearners(learners)}`);
+    if (old === undefined && plan.oldId === '' && next?.isLearner === false)
+      this.#reporter.log(
+        `Warning: there is no member ${this.#old}, and ${this.#name} is a voter already, so nothing is changed: check the name, unless an earlier run has replaced it`,
+      );
 
     // Skip stalled members, and partitioned ones, which may be leading a cluster of their own.
     const others = health
@@ -168,11 +177,14 @@ export class Replacement {
    */
   async #add(): Promise<boolean> {
     let isToGoFirst = false;
-    await this.#retryUntil('the cluster to accept a new member', retryTimeoutMs, async () => {
-      if (this.#planner.findSuccessor((await this.#planner.fetchMembership()).members) !== undefined) return true;
+    let blockers: readonly Member[] = [];
+    const add = async (): Promise<boolean> => {
+      const { members } = await this.#planner.fetchMembership();
+      if (this.#planner.findSuccessor(members) !== undefined) return true;
       try {
         await callCluster(this.#cluster, Cluster.memberAdd, { peerURLs: [...this.#planner.urls], isLearner: true });
       } catch (error) {
+        blockers = findEtcdErrorName(error) === 'tooManyLearners' ? members.filter((m) => m.isLearner) : [];
         if (!isUnhealthyClusterError(error)) throw error;
         const { old, was, health } = await this.#planner.plan();
         if (old === undefined || !mustRemoveOldMemberFirst(was)) {
@@ -182,7 +194,9 @@ export class Replacement {
         isToGoFirst = true;
       }
       return true;
-    });
+    };
+    const advise = (): string => (blockers.length === 0 ? '' : `${describeOtherLearners(blockers)}. Then `);
+    await this.#retryUntil('the cluster to accept a new member', retryTimeoutMs, add, advise);
     if (!isToGoFirst) this.#reporter.log(`added ${this.#name} as a learner`);
     return !isToGoFirst;
   }
@@ -327,9 +341,15 @@ export class Replacement {
 
   /**
    * Retries `attempt` until it succeeds or fails permanently.
+   * @param advise  returns what the user must do before repeating the command
    * @throws OperationError with the last reason on timeout
    */
-  async #retryUntil(what: string, limitMs: number, attempt: () => Promise<boolean>): Promise<true> {
+  async #retryUntil(
+    what: string,
+    limitMs: number,
+    attempt: () => Promise<boolean>,
+    advise = (): string => '',
+  ): Promise<true> {
     const spinner = await this.#reporter.startProgress(what);
     spinner.say(`waiting for ${what}`);
     const { clock } = this.#options;
@@ -346,7 +366,7 @@ export class Replacement {
         if (clock.mono() > end)
           throw new OperationError(
             'failed',
-            `waited ${Math.round(limitMs / 1000)} s for ${what}${reason}; run the same command again to continue`,
+            `waited ${Math.round(limitMs / 1000)} s for ${what}${reason}; ${advise()}run the same command again to continue`,
             { reason: 'replacementTimedOut' },
           );
         await sleep(clock, retryMs);

@@ -219,6 +219,23 @@ describe('`cluster replace` of a dead member', () => {
     expect(notes()).toEqual([]);
   });
 
+  it('names a standing learner in the dry run, before the removal, and when it blocks the new member', async () => {
+    members.push({ ...named(5n, 'site-two', []), peerURLs: ['http://127.0.0.1:1'], isLearner: true });
+    const warning = /site-two is a learner, .* --max-learners .* at least 2/.source;
+    expect((await replace('--dry-run')).stdout).toMatch(new RegExp(warning));
+    refusals = Array.from({ length: 1000 }, () => errors.tooManyLearners);
+    const { code, stderr } = await replace();
+    expect(code).toBe(1);
+    expect(stderr).toMatch(new RegExp(`${warning}.*removed m2.*Error: .*${warning}`, 's'));
+    refusals = [errors.tooManyLearners];
+    expect((await replace()).stdout).toBe('m4 has replaced m2\n');
+  });
+
+  it('warns if the old member is unknown and the new one is a voter already', async () => {
+    await replace();
+    expect(await replace()).toMatchObject({ code: 0, stderr: expect.stringContaining('there is no member m2') });
+  });
+
   it('resumes from the removal record after MemberAdd failed', async () => {
     refusals = [errors.memberBadURLs];
     expect(await replace()).toMatchObject({
