@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Rehearses fail-over.md: loses the primary, promotes its mirror, and fails back, with TLS and users.
+# Then it fails over as planned, while a worker has taken a job.
 . "$(dirname "$0")/lib.sh"
 
 # mirror FROM [FLAG]: starts the page's mirror from PRIMARY or STANDBY in the background.
@@ -15,6 +16,20 @@ mirror_refuses() {
   grep "${1-was promoted}" "$work/mirror.log"
 }
 has() { [ "$(at "$1" tsetcd get "$2" --print-value-only)" = "$3" ]; }
+# worker SITE CODE: runs the code with the queue app/jobs as `jobs`, and exits without releasing anything.
+worker() {
+  (cd "$(dirname "$page")/../.." && URL=${client[$1]} CA=$CA node --input-type=module -e "
+    import { connect, Queue, Session } from 'tsetcd';
+    const client = connect({ endpoints: process.env.URL, tls: { caFile: process.env.CA }, username: 'mirror', password: 'secret' });
+    const [jobs, session] = [new Queue(client, 'app/jobs'), await Session.create(client, { ttlSeconds: 600 })];
+    const take = () => jobs.take(session, { signal: AbortSignal.timeout(60_000) });
+    $2
+    process.exit();")
+}
+as_root() (
+  unset ETCDCTL_PASSWORD_FILE
+  ETCDCTL_USER=root:root-secret at "$@"
+)
 # site NAME: starts a cluster of one member with TLS.
 site() {
   start "$1" --initial-cluster "$(cluster "$1")" --bcrypt-cost 4 \
@@ -65,7 +80,19 @@ mirror_refuses app/stray
 has a app/stray write || fail 'the primary has lost a write without --force'
 mirror STANDBY --force
 retry 'the comparison' grep 'in sync' "$work/mirror.log"
-typed 'tsetcd wait'
+
+step 'the last step promotes neither without the last key, nor an incomplete copy'
+stop mirror
+record=$(at a tsetcd get tsetcd-mirror/copy/app/ --print-value-only)
+for LAST in app/missing app/site; do
+  if typed 'promote "$PRIMARY"'; then fail 'an incomplete copy was promoted'; fi
+  has a app/site standby || fail 'the last step has continued after a failed check'
+  at a tsetcd put tsetcd-mirror/copy/app/ "${record/\"isPartial\":false/\"isPartial\":true}"
+done
+
+step 'complete the fail-back'
+mirror STANDBY
+typed 'fail-back-'
 typed 'promote "$PRIMARY"'
 mirror_refuses
 has a app/site standby || fail 'the primary lacks a write of the standby'
@@ -75,4 +102,23 @@ step 'mirror in the usual direction again'
 mirror PRIMARY
 at a tsetcd put app/site primary
 retry 'the copy' has b app/site primary
-echo 'failed over and back'
+
+step 'a worker takes a job, which the mirror of app/ does not cover'
+for name in a b; do as_root "$name" tsetcd role grant-permission mirror --prefix readwrite ''; done
+stop mirror
+mirror PRIMARY
+retry 'the comparison' grep 'in sync' "$work/mirror.log"
+worker a "await jobs.enqueue('one'); await jobs.enqueue('two'); await take();"
+retry 'the warning' grep __app/jobs/taken/ "$work/mirror.log"
+stop mirror
+typed "PREFIX=''"
+mirror PRIMARY --force
+retry 'the comparison' grep 'in sync' "$work/mirror.log"
+worker a 'await take();'
+
+step 'fail over as planned: both jobs return to the queue'
+typed 'fail-over-'
+typed 'wait "$LAST" --for 5s'
+mirror_refuses
+[ "$(worker b 'console.log([(await take()).text, (await take()).text].sort().join())')" = one,two ] || fail 'a job was lost'
+echo 'failed over, back, and over again'
