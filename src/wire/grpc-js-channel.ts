@@ -503,8 +503,15 @@ function shareLookups(client: Client): Client {
   const resolver = getResolver(client.getChannel());
   // With this variable, grpc-js asks the name servers itself.
   if (resolver.lookup !== undefined && process.env['GRPC_NODE_USE_ALTERNATIVE_RESOLVER'] !== 'true')
-    resolver.lookup = async (host) =>
-      (await findHostAddresses(host)).addresses.map(({ address }) => ({ host: address, port: Number(resolver.port) }));
+    resolver.lookup = async (host) => {
+      const { addresses, hasMoved } = await findHostAddresses(host);
+      // grpc-js leaves a connection whose address is no longer listed.
+      void hasMoved?.then((isMoved) => {
+        if (isMoved && client.getChannel().getConnectivityState(false) === connectivityState.READY)
+          resolver.updateResolution();
+      });
+      return addresses.map(({ address }) => ({ host: address, port: Number(resolver.port) }));
+    };
   return client;
 }
 

@@ -2,14 +2,20 @@
  * Looks up members' names with the system's resolver, for clients, the gateway and the proxy. Such a lookup cannot be
  * cancelled, and Node runs only two at a time. Names whose servers are silent would therefore fill its queue, and delay
  * every other lookup of the process. So each name has at most one pending lookup, and its last known addresses are used
- * while that lookup is overdue.
+ * while that lookup is overdue. A name without any is then sent to the name servers directly, since the system's
+ * resolver repeats a lost query only after 5 s.
  */
 import type { LookupAddress } from 'node:dns';
 import type { LookupFunction, Socket } from 'node:net';
 import { describeAllAttempts, isLocalhost } from '../host/platform/localhost.ts';
 
-/** How long a lookup may take before it is overdue, ms. It leaves half of the commands' dial timeout for connecting. */
-export const lookupOverdueMs = 1000;
+/** How long a lookup may at least take before it is overdue, ms: half of the commands' dial timeout. */
+const overdueMsMin = 1000;
+/**
+ * A lookup may take twice as long as the name's previous one, so that slow name servers do not hide a move. A previous
+ * lookup that took longer than this has met an outage, and does not count, ms.
+ */
+const usualLookupMsMax = 3000;
 /**
  * How long the answer to an overdue lookup is used without asking again, ms. It exceeds the longest pause between two
  * attempts to connect, so that the attempt after a move does not wait for a slow server a second time.
@@ -21,18 +27,25 @@ const namesMax = 1024;
 export interface HostAddresses {
   /** Never empty. The caller must not change it. */
   readonly addresses: readonly LookupAddress[];
-  /** Set if these are the last known addresses. Resolves when the lookup ends: with true if it found none of them. */
+  /** Set if the lookup is overdue. Resolves when it ends: with true if it found none of them. */
   readonly hasMoved?: Promise<boolean>;
 }
 
 interface PendingLookup {
   readonly hints: number;
-  /** Resolves when the lookup ends, or earlier if it is overdue and the name has known addresses. */
+  /** Resolves when the lookup ends, or earlier if it is overdue and other addresses are at hand. */
   readonly result: Promise<HostAddresses>;
 }
 
+interface KnownName {
+  readonly addresses: readonly LookupAddress[];
+  readonly reusedUntilMs: number;
+  /** How long its next lookup may take, ms. */
+  readonly overdueMs: number;
+}
+
 const pending = new Map<string, PendingLookup>();
-const lastKnown = new Map<string, { readonly addresses: readonly LookupAddress[]; readonly reusedUntilMs: number }>();
+const lastKnown = new Map<string, KnownName>();
 
 const isMissingName = (error: unknown): boolean =>
   ['ENOTFOUND', 'ENODATA'].includes((error as NodeJS.ErrnoException).code ?? '');
@@ -56,14 +69,20 @@ export async function findHostAddresses(host: string, hints = 0): Promise<HostAd
 }
 
 function startLookup(host: string, hints: number): PendingLookup {
-  const before = lastKnown.get(host)?.addresses;
+  const { addresses: before, overdueMs = overdueMsMin } = lastKnown.get(host) ?? {};
+  const beganMs = performance.now();
   let overdue: NodeJS.Timeout | undefined;
   let isOverdue = false;
   const answer = querySystem(host, hints)
     .then(
       (addresses): HostAddresses => {
         if (lastKnown.size >= namesMax) lastKnown.clear();
-        lastKnown.set(host, { addresses, reusedUntilMs: isOverdue ? performance.now() + lateAnswerMs : 0 });
+        const tookMs = performance.now() - beganMs;
+        lastKnown.set(host, {
+          addresses,
+          reusedUntilMs: isOverdue && before !== undefined ? performance.now() + lateAnswerMs : 0,
+          overdueMs: tookMs > usualLookupMsMax ? overdueMsMin : Math.max(overdueMsMin, 2 * tookMs),
+        });
         return { addresses };
       },
       (error: unknown): HostAddresses => {
@@ -78,19 +97,35 @@ function startLookup(host: string, hints: number): PendingLookup {
     });
   const result = new Promise<HostAddresses>((resolve, reject) => {
     answer.then(resolve, reject);
-    if (before === undefined) return;
-    const isKnown = ({ address }: LookupAddress): boolean => before.some((old) => old.address === address);
+    const offer = (addresses: readonly LookupAddress[]): void => {
+      if (addresses.length === 0) return;
+      const isOffered = ({ address }: LookupAddress): boolean => addresses.some((old) => old.address === address);
+      resolve({ addresses, hasMoved: answer.then((found) => !found.addresses.some(isOffered), isMissingName) });
+    };
     overdue = setTimeout(() => {
       isOverdue = true;
-      const hasMoved = answer.then(
-        ({ addresses }) => !addresses.some(isKnown),
-        () => true,
-      );
-      resolve({ addresses: before, hasMoved });
-    }, lookupOverdueMs);
+      // The pending lookup reports any failure.
+      if (before === undefined) queryDirectly(host).then(offer, () => undefined);
+      else offer(before);
+    }, overdueMs);
   });
   pending.set(host, { hints, result });
   return { hints, result };
+}
+
+/** Empty if the name has no address in the hosts file or DNS, and on systems without `resolv.conf`. */
+async function queryDirectly(host: string): Promise<LookupAddress[]> {
+  const [{ lookupInHostsFile }, { resolvConfPath }, { SystemDns }] = await Promise.all([
+    import('../host/platform/hosts-file.ts'),
+    import('../host/platform/paths.ts'),
+    import('../host/platform/system-dns.ts'),
+  ]);
+  if (resolvConfPath === undefined) return [];
+  const listed = lookupInHostsFile(host);
+  const { addresses } = await new Promise<{ readonly addresses: readonly string[] }>((resolve) =>
+    listed.length > 0 ? resolve({ addresses: listed }) : new SystemDns(resolvConfPath).find(host, resolve),
+  );
+  return addresses.map((address) => ({ address, family: address.includes(':') ? 6 : 4 }));
 }
 
 function querySystem(host: string, hints: number): Promise<LookupAddress[]> {
@@ -128,13 +163,13 @@ export class HostDial {
     this.options = { lookup, autoSelectFamily: true };
   }
 
-  /** Takes the attempt's socket, to end it if it is still dialling a former address when the new one is known. */
+  /** Takes the attempt's socket, to end it if an overdue lookup shows that it went to a former address. */
   track<T extends Socket>(socket: T): T {
     this.#socket = socket;
     return socket.prependListener('error', describeAllAttempts);
   }
 
   #abandon(host: string): void {
-    if (this.#socket?.connecting === true) this.#socket.destroy(new Error(`the address of ${host} has changed`));
+    this.#socket?.destroy(new Error(`the address of ${host} has changed`));
   }
 }

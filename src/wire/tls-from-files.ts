@@ -12,7 +12,7 @@ export interface TlsFileNames {
 
 /**
  * Reads the certificate files now, and again for each new connection. Rereading takes less time than the handshake.
- * A pipe is read only once.
+ * A drained pipe keeps its content.
  * @param check  may throw to refuse certificates; if renewed ones are refused, the previous ones
  * stay in use
  * @throws Node's error for unreadable files; errors of `check`

@@ -265,7 +265,13 @@ export function probeHttp(
     // Turn off Node's automatic certificate check. The code below verifies the certificate by the same rules as for
     // gRPC calls.
     const servername = 'host' in where ? tlsServerName(where.host) : undefined;
-    const secure = { ...options, servername, secureContext: tls?.context, rejectUnauthorized: false };
+    const secure = {
+      ...options,
+      servername,
+      secureContext: tls?.context,
+      rejectUnauthorized: false,
+      checkServerIdentity: () => undefined,
+    };
     let request: ClientRequest;
     try {
       request = tls === undefined ? httpRequest(options) : httpsRequest(secure);

@@ -6,28 +6,14 @@
  * all names on Windows and macOS, so it is asked there, with at most one query per name at a time.
  */
 import { lookup } from 'node:dns';
-import { Resolver } from 'node:dns/promises';
-import { readFileSync } from 'node:fs';
 import { isIP, type LookupFunction } from 'node:net';
-import { hostname } from 'node:os';
-import { dnsSearchNames, parseResolvConf, type ResolvConf } from '../../base/resolv-conf.ts';
+import { dnsSearchNames, parseResolvConf } from '../../base/resolv-conf.ts';
 import { lookupInHostsFile } from '../../host/platform/hosts-file.ts';
 import { resolvConfPath } from '../../host/platform/paths.ts';
-import { resolverCachesAnswers } from '../../host/platform/runtime.ts';
-import { queryNameServers } from '../../host/platform/name-servers.ts';
+import { type LookupResult, SystemDns } from '../../host/platform/system-dns.ts';
 
 export { dnsSearchNames, parseResolvConf };
 
-/**
- * Timeout of the first DNS query, ms, and the number of attempts; later attempts wait longer. The attempts may outlast
- * the connect timeout of 2 s. An answer that arrives after that is used by the next connection attempt.
- */
-const resolverOptions = { timeout: 700, tries: 3 } as const;
-/**
- * How long to wait for IPv6 addresses when the IPv4 ones are known, ms: some name servers never
- * answer for IPv6 (RFC 8305 §3).
- */
-const otherFamilyMs = 50;
 /**
  * How long a DNS result is cached, ms. Caching is needed because peers reconnect ten times per second to a member that
  * is down.
@@ -35,12 +21,6 @@ const otherFamilyMs = 50;
 const cachedMs = 5000;
 /** Maximum number of cached names. A cluster needs as many as it has members. */
 const cachedMax = 256;
-
-interface LookupResult {
-  readonly addresses: readonly string[];
-  /** The error, if the lookup failed for a reason other than a nonexistent name. */
-  readonly problem?: string | undefined;
-}
 
 export interface DnsConfigPaths {
   readonly hosts?: string;
@@ -110,92 +90,3 @@ function querySystemResolver(name: string, done: (found: LookupResult) => void):
     else done({ addresses: found.sort((a, b) => a.family - b.family).map(({ address }) => address) });
   });
 }
-
-/** DNS as configured in `resolv.conf`, which is read again when it changes. */
-class SystemDns {
-  readonly #path: string;
-  #text = '';
-  #resolver: Resolver;
-  #conf: ResolvConf = parseResolvConf('', hostname());
-
-  constructor(path: string) {
-    this.#path = path;
-    this.#resolver = new Resolver(resolverOptions);
-  }
-
-  find(name: string, done: (found: LookupResult) => void): void {
-    this.#refresh();
-    const resolver = this.#resolver;
-    const names = dnsSearchNames(name, this.#conf);
-    let problem: string | undefined;
-    const next = (i: number): void => {
-      const candidate = names[i];
-      if (candidate === undefined) return done({ addresses: [], problem });
-      resolveAddresses(resolver, candidate, (found) => {
-        if (found.addresses.length > 0) return done(found);
-        problem ??= found.problem;
-        next(i + 1);
-      });
-    };
-    next(0);
-  }
-
-  #refresh(): void {
-    let text = '';
-    try {
-      text = readFileSync(this.#path, 'latin1');
-    } catch {
-      // Without `resolv.conf`, the name server is the local machine, as in c-ares.
-    }
-    // A resolver remembers which name servers are down, so keep it unless it would hide a peer's new address.
-    if (text === this.#text && !resolverCachesAnswers) return;
-    this.#text = text;
-    this.#conf = parseResolvConf(text, hostname());
-    this.#resolver = new Resolver(resolverOptions);
-    try {
-      if (this.#conf.servers.length > 0) this.#resolver.setServers(this.#conf.servers);
-    } catch {
-      // Node rejects some name server addresses (link-local ones with an interface suffix). Ignore the error, since
-      // c-ares has read the system's `resolv.conf` itself.
-    }
-  }
-}
-
-/** Queries both address families at once. */
-function resolveAddresses(resolver: Resolver, name: string, done: (found: LookupResult) => void): void {
-  let four: readonly string[] | undefined;
-  let six: readonly string[] | undefined;
-  let problem: string | undefined;
-  let timer: NodeJS.Timeout | undefined;
-  let over = false;
-  const finish = (): void => {
-    if (over) return;
-    over = true;
-    clearTimeout(timer);
-    done({ addresses: [...(four ?? []), ...(six ?? [])], problem });
-  };
-  const query = (method: 'resolve4' | 'resolve6'): Promise<readonly string[]> =>
-    queryNameServers(resolver, resolverOptions, (server) => server[method](name)).catch(
-      ({ code = '', message }: NodeJS.ErrnoException) => {
-        if (code !== 'ENOTFOUND' && code !== 'ENODATA') problem ??= dnsErrorTexts.get(code) ?? message;
-        return [];
-      },
-    );
-  void query('resolve4').then((addresses) => {
-    four = addresses;
-    if (six !== undefined) finish();
-    else if (four.length > 0) timer = setTimeout(finish, otherFamilyMs);
-  });
-  void query('resolve6').then((addresses) => {
-    six = addresses;
-    if (four !== undefined) finish();
-  });
-}
-
-/** The error texts of Go's resolver. */
-const dnsErrorTexts: ReadonlyMap<string, string> = new Map([
-  ['ETIMEOUT', 'i/o timeout'],
-  ['ESERVFAIL', 'server misbehaving'],
-  ['EREFUSED', 'server misbehaving'],
-  ['ECONNREFUSED', 'no name server answers'],
-]);

@@ -8,6 +8,7 @@ import { silentLog } from '../../../src/base/log.ts';
 import { connect } from '../../../src/client/index.ts';
 import { RealClock } from '../../../src/host/real-clock.ts';
 import { TcpGateway } from '../../../src/server/proxy/tcp-gateway.ts';
+import { findHostAddresses } from '../../../src/wire/host-lookup.ts';
 import { freePorts } from '../../support/free-ports.mjs';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { until } from '../../support/wait.mjs';
@@ -35,6 +36,7 @@ beforeEach(() => {
     if (answer.startsWith('E')) throw Object.assign(new Error(`getaddrinfo ${answer}`), { code: answer });
     return [{ address: answer, family: 4 }];
   };
+  for (const query of ['resolve4', 'resolve6']) vi.spyOn(dns.promises.Resolver.prototype, query).mockResolvedValue([]);
   vi.spyOn(dns.promises, 'lookup').mockImplementation(lookup);
   vi.spyOn(dns, 'lookup').mockImplementation((name, options, done) =>
     // `listen` looks up IP addresses too.
@@ -65,7 +67,7 @@ async function serve(address = '127.0.0.1', port = 0) {
   };
   onTestFinished(close);
   await once(server.listen(port, address), 'listening');
-  return { port: server.address().port, close };
+  return { port: server.address().port, close, sockets };
 }
 
 describe.each(['grpc-js', 'builtin'] as const)('the %s transport', (transport) => {
@@ -96,6 +98,24 @@ describe.each(['grpc-js', 'builtin'] as const)('the %s transport', (transport) =
     for (answer of ['ENOTFOUND', 'EAI_AGAIN']) await expect(put(port, 300)).rejects.toThrow();
   });
 
+  it.runIf(process.platform === 'linux')(
+    'leaves a former address that still answers, once the lookup ends',
+    async () => {
+      const { port } = await serve();
+      await put(port);
+      const moved = await serve('127.0.0.2', port);
+      answer = undefined;
+      const client = connect({ transport, endpoints: `${host}:${port}` });
+      onTestFinished(() => client.close());
+      await client.put('k', 'v');
+      answerWith('127.0.0.2');
+      await until('a connection to the new address', async () => {
+        await client.put('k', 'v').catch(() => undefined);
+        return moved.sockets.length > 0;
+      });
+    },
+  );
+
   it.runIf(process.platform === 'linux')('follows a move that an overdue lookup reports', async () => {
     const { port, close } = await serve();
     await put(port);
@@ -107,6 +127,24 @@ describe.each(['grpc-js', 'builtin'] as const)('the %s transport', (transport) =
     await expect(writing).resolves.toBeUndefined();
   });
 });
+
+it('a lookup is not overdue if the previous one was as slow', async () => {
+  for (const address of ['127.0.0.1', '127.0.0.2']) {
+    answer = undefined;
+    setTimeout(answerWith, 1200, address);
+    expect(await findHostAddresses(host)).toEqual({ addresses: [{ address, family: 4 }] });
+  }
+});
+
+it.runIf(process.platform === 'linux')(
+  'an overdue first lookup is also sent to the name servers directly',
+  async () => {
+    answer = undefined;
+    vi.mocked(dns.promises.Resolver.prototype.resolve4).mockResolvedValue(['127.0.0.7']);
+    expect(await findHostAddresses(host)).toMatchObject({ addresses: [{ address: '127.0.0.7', family: 4 }] });
+    expect(waiting).toHaveLength(1);
+  },
+);
 
 it('the builtin transport looks up every address family for localhost, and only for that name', async () => {
   const { port } = await serve();

@@ -3,7 +3,9 @@ import dns from 'node:dns';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { probeHttp } from '../../../src/client/health/endpoint-probe.ts';
 import { clusterHealth, connect } from '../../../src/client/index.ts';
+import { parseEndpoint } from '../../../src/client/options.ts';
 import { httpGetText } from '../../../src/wire/fetch-text.ts';
 import { TestCA } from '../../support/certificates.ts';
 import { exitsWith, jsonErrors, parseFailure } from '../../support/error-reason.ts';
@@ -64,6 +66,9 @@ describe.runIf(hasEtcd)('an etcd with a certificate for *.etcd', () => {
     it('serves HTTP requests and health probes', async () => {
       expect(await httpGetText(`https://${host}:${port}/version`, { ca: readFileSync(ca.ca) })).toContain('etcdserver');
       expect((await clusterHealth(options())).members).toMatchObject([{ presence: 'serves' }]);
+      const client = { endpoints: [], tls: { ca: readFileSync(ca.ca) } };
+      const target = parseEndpoint(options().endpoints, true);
+      expect(await probeHttp(target, '/metrics', { client, probeTimeoutMs: 30_000 })).toMatchObject({ code: 200 });
     });
   });
 
