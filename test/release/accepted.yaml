@@ -11,13 +11,3 @@
   release: '15ac1c8d'
   name: disk-stall lockP99Ms
   ceiling: 12000
-- reason: The diagnostic now names the URL and what is wrong with it.
-  part: tests
-  release: '384de74e'
-  name: 'tests: test/integration/server/peer/peer-client-requests.test.ts > PeerClient fails a request to an invalid URL and switches to the next URL'
-  error: 'cannot be dialled'
-- reason: The error now has the text that etcdctl prints.
-  part: tests
-  release: '384de74e'
-  name: 'tests: test/unit/commands/cluster/peer-urls.test.ts > checkPeerUrls rejects "http://a:1:x"'
-  error: 'invalid port'

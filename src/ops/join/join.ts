@@ -296,7 +296,7 @@ class ClusterJoiner {
       return {
         key: 'learner',
         reason: 'tooManyLearners',
-        what: `${learners.map((m) => m.name).join(', ')} is a learner, and there may be only ${maxLearners} (--max-learners): promote it with tsetcd member promote ${formatIdAsHex(learners[0]?.ID ?? 0n)}`,
+        what: `${learners.map((m) => m.name).join(', ')} is a learner, and there may be only ${maxLearners} (--max-learners): promote it with tsetcd member promote ${formatIdAsHex(learners[0]?.ID ?? 0n)}, or, if it is meant to stay a learner, raise --max-learners on all members`,
         forMs: learnerMs,
       };
     }
