@@ -356,6 +356,21 @@ export class IndexPageStore {
 
   // Checkpoints.
 
+  /**
+   * The number of bytes by which a checkpoint of the current content would extend the file. It fills free slots first,
+   * but cannot reuse those of the pages that it replaces.
+   * @throws DiskError
+   */
+  checkpointGrowthBytes(): number {
+    const written = this.#dirtyCount + (this.#isMostlyEmpty ? movedPagesMax : 0);
+    // Compare with the file's real size, since a failed checkpoint leaves free slots beyond its end.
+    return Math.max(0, (this.#slotCount - this.#slotsFree + written) * indexPageBytes - this.#file.size());
+  }
+
+  get #isMostlyEmpty(): boolean {
+    return this.#slotsFree >= this.#slotCount - this.#slotsFree + freeSlotsKept;
+  }
+
   /** Begins a checkpoint of the current content. */
   beginCheckpoint(): void {
     invariant(this.#checkpoint === undefined, 'one checkpoint at a time');
@@ -494,8 +509,8 @@ export class IndexPageStore {
    * makes the checkpoint write them to the lowest free slots.
    */
   #moveFromEnd(): void {
+    if (!this.#isMostlyEmpty) return;
     const live = this.#slotCount - this.#slotsFree;
-    if (this.#slotsFree < live + freeSlotsKept) return;
     let left = movedPagesMax;
     for (let id = 1; id < this.#pageCount && left > 0; id++) {
       if ((this.#slotOf[id] as number) <= live) continue;

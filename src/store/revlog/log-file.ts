@@ -27,7 +27,7 @@ import type { UnmarkedDeadRows } from './repair/unmarked-dead-rows.ts';
  */
 const directoryStep = 4096;
 /** The size of a row directory entry in the segment's footer. */
-const directoryEntryBytes = 16;
+export const directoryEntryBytes = 16;
 /** When a segment's row directory is evicted from memory, every n-th entry is kept (see `#outline`). */
 const outlineStep = 64;
 /** Number of bytes that a walk over a file reads at a time. */

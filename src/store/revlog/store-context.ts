@@ -47,6 +47,7 @@ export interface Checkpoints {
   next(snapshot: boolean): Promise<CheckpointResult>;
   resume(): void;
   setSuspended(on: boolean): void;
+  spaceBytes(): number;
   writeEarly(commit: CommitRecord, end: LogPosition): void;
 }
 

@@ -2,8 +2,9 @@
 import type { Timer } from '../../../base/clock.ts';
 import { DiskError } from '../../../base/disk.ts';
 import { indexPageBytes } from '../../index/page-format.ts';
-import { type CheckpointState, CheckpointWriter } from './checkpoint.ts';
+import { type CheckpointState, CheckpointWriter, estimateCheckpointFileBytes } from './checkpoint.ts';
 import type { CommitRecord, LogPosition } from '../format.ts';
+import { noSpaceError } from '../no-space-error.ts';
 import type { StoreContext } from '../store-context.ts';
 import type { CheckpointResult } from '../store-context.ts';
 
@@ -21,6 +22,10 @@ const logBytesPerTableEntry = 64;
  */
 const idleMs = 60_000;
 const idleBytes = 1024 * 1024;
+/** A checkpoint must leave as much space free for commits as it takes itself, up to this many bytes. */
+const reserveBytesMax = 1024 * 1024;
+/** A checkpoint of up to this many bytes is no larger than an ordinary commit, and a rewrite's margin covers it. */
+const negligibleBytesMax = 256 * 1024;
 
 interface CheckpointRequest {
   readonly snapshot: boolean;
@@ -51,6 +56,36 @@ export class CheckpointSchedule {
   /** Whether a caller waits for a checkpoint that can begin now. */
   get isDue(): boolean {
     return this.#pendingRequests.length > 0 && this.#run === undefined && !this.#finalizing;
+  }
+
+  /**
+   * The free disk space that a checkpoint would need now, for its pages and its page table; 0 if that is negligible.
+   * @throws DiskError
+   */
+  spaceBytes(): number {
+    const { pages, log } = this.#parts;
+    const counts = { pages: pages.pageCount, segments: log.files.length, directoryEntries: log.tail.directory().count };
+    const bytes = pages.checkpointGrowthBytes() + estimateCheckpointFileBytes(counts);
+    return bytes > negligibleBytesMax ? bytes : 0;
+  }
+
+  /**
+   * Returns an error if a checkpoint would fill the disk. It must not begin then: the pages that it wrote would keep
+   * their space after it failed, and the next commit would stop the member.
+   */
+  #findSpaceShortage(): DiskError | undefined {
+    const { disk, dir } = this.#parts;
+    try {
+      const bytes = this.spaceBytes();
+      if (bytes === 0) return undefined;
+      const needed = bytes + Math.min(bytes, reserveBytesMax);
+      const free = disk.freeBytes(dir);
+      return needed <= free ? undefined : noSpaceError('an index checkpoint', dir, { needed, free });
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error;
+      // The free space is unknown, so try the checkpoint.
+      return undefined;
+    }
   }
 
   /** Suspends or resumes checkpoints. None may begin while a rewritten segment is replacing the old files. */
@@ -93,6 +128,12 @@ export class CheckpointSchedule {
     const { state, log, clock, pages, housekeeping, isRetired, commits, rewrites } = this.#parts;
     const due = this.bytesSince >= this.#bytesMax || pages.dirtyPages > pages.dirtyPagesMax;
     if (this.#pendingRequests.length === 0 && (!due || housekeeping.isBackingOff || isRetired)) return;
+    const shortage = this.#findSpaceShortage();
+    if (shortage !== undefined) {
+      this.rejectPendingRequests(shortage);
+      this.#pause(shortage);
+      return;
+    }
     this.#parts.verify();
     const requests = this.#pendingRequests.splice(0);
     const snapshot = requests.some((r) => r.snapshot) ? log.snapshot(clock.mono()) : undefined;
@@ -141,10 +182,14 @@ export class CheckpointSchedule {
     // A failed checkpoint loses no data, since the log contains everything. But the next checkpoint is larger, and a
     // restart before then replays more.
     this.bytesSince += this.#bytesMax;
-    this.#parts.housekeeping.rest('checkpointsPaused', 'writing index checkpoints is paused', error);
+    this.#pause(error);
     this.#abortRun(error);
     // Callers that requested a checkpoint while this one was running, such as a graceful shutdown, need another one.
     if (this.#pendingRequests.length > 0 && !this.#parts.isDisposed) this.#parts.commits.defer();
+  }
+
+  #pause(error: DiskError): void {
+    this.#parts.housekeeping.rest('checkpointsPaused', 'writing index checkpoints is paused', error);
   }
 
   /** Writes a checkpoint on the calling thread: at the end of a build, and during a long replay. */
@@ -159,11 +204,13 @@ export class CheckpointSchedule {
 
   /** Like `writeNow`, for a checkpoint whose only purpose is to free memory. A disk error is logged, not thrown. */
   writeEarly(commit: CommitRecord, end: LogPosition): void {
+    const shortage = this.#findSpaceShortage();
+    if (shortage !== undefined) return this.#pause(shortage);
     try {
       this.writeNow(commit, end);
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
-      this.#parts.housekeeping.rest('checkpointsPaused', 'writing index checkpoints is paused', error);
+      this.#pause(error);
     }
   }
 

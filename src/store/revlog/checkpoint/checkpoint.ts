@@ -22,10 +22,10 @@ import type { Clock } from '../../../base/clock.ts';
 import { replaceFile, replaceFileOps } from '../../../base/replace-file.ts';
 import { syncEveryBytes, tryUnlink } from '../../files.ts';
 import type { IndexRoots } from '../../index/key-index.ts';
-import { indexPageLayout } from '../../index/page-format.ts';
+import { indexPageBytes, indexPageLayout } from '../../index/page-format.ts';
 import type { IndexPageStore, IndexPageTable } from '../../index/page-store.ts';
 import type { LogPosition } from '../format.ts';
-import { RowDirectory } from '../log-file.ts';
+import { directoryEntryBytes, RowDirectory } from '../log-file.ts';
 
 const magic = 'TSINDEX';
 const layouts: readonly number[] = Object.values(indexPageLayout);
@@ -96,6 +96,15 @@ export function encodeCheckpoint(
   directory.copy(b, o);
   b.writeUInt32LE(crc32(b.subarray(12)), 8);
   return b;
+}
+
+/** Estimates the size of `index.ckpt`. Its JSON text lists each segment, with the pages of its dead-row bitmap. */
+export function estimateCheckpointFileBytes(counts: {
+  readonly pages: number;
+  readonly segments: number;
+  readonly directoryEntries: number;
+}): number {
+  return indexPageBytes + 8 * counts.pages + 512 * counts.segments + directoryEntryBytes * counts.directoryEntries;
 }
 
 /**

@@ -2,7 +2,6 @@
  * Chooses which log segments to rewrite without their compacted (dead) rows, and in which order when the disk is nearly
  * full. All functions are pure.
  */
-import { DiskError } from '../../../base/disk.ts';
 
 /** The properties of a segment file that matter here. */
 export interface RewriteCandidate {
@@ -41,7 +40,8 @@ const minShare = 1 / 64;
 const smallFiles = 8;
 /**
  * The space that a rewrite must leave free for concurrent writes. A longer copy sees more of them, so the margin is a
- * fraction of the copy, with a minimum in bytes, and a maximum as a fraction of the segment size.
+ * fraction of the copy, with a minimum in bytes, and a maximum as a fraction of the segment size. The margin also
+ * covers the only index pages that a rewrite dirties: the new file's dead-row bitmap, at most 1/256 of the copy.
  */
 const margin = { shareOfCopy: 1 / 2, bytesMin: 1024 * 1024, segmentShareMax: 1 / 4 };
 
@@ -135,13 +135,6 @@ export function rewriteSpaceBytes(files: readonly RewriteCandidate[], segmentByt
 export function rewriteMarginBytes(copyBytes: number, segmentBytes: number): number {
   const scaled = Math.max(Math.ceil(copyBytes * margin.shareOfCopy), margin.bytesMin);
   return Math.min(scaled, segmentBytes * margin.segmentShareMax);
-}
-
-/** The error for a rewrite that lacks space. It says how much more to free. */
-export function rewriteSpaceError(dir: string, neededBytes: number, freeBytes: number): DiskError {
-  const moreMb = Math.max(1, Math.ceil((neededBytes - freeBytes) / 1e6));
-  const op = `find ${neededBytes} bytes (free ${moreMb} MB more) for a rewrite in`;
-  return new DiskError({ code: 'ENOSPC', op, path: dir });
 }
 
 function liveBytes(f: RewriteCandidate): number {

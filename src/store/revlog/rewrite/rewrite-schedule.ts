@@ -10,6 +10,7 @@ import { yieldToEventLoop } from '../../../base/slicing/time-slices.ts';
 import { StoreCorruptError } from '../../backend.ts';
 import { IndexRebuildNeededError } from '../../index/page-format.ts';
 import type { LogSegmentFile } from '../log-file.ts';
+import { noSpaceError } from '../no-space-error.ts';
 import { SnapshotExpiredError } from '../recovery/log-scan.ts';
 import { removeCorruptionNote } from '../repair/corruption-notes.ts';
 import { SegmentDamage } from '../repair/segment-damage.ts';
@@ -18,7 +19,6 @@ import {
   chooseNextRewrite,
   planRewriteGroups,
   rewriteSpaceBytes,
-  rewriteSpaceError,
 } from './rewrite-groups.ts';
 import { rewriteSegments } from './rewrite.ts';
 import type { StoreContext } from '../store-context.ts';
@@ -85,7 +85,7 @@ export class SegmentRewriteScheduler {
     if (groups.length === 0) return shortage === undefined ? undefined : this.#failed(shortage);
     try {
       // Check for enough free disk space now: a rewrite begins with an index checkpoint, which also takes space.
-      this.#next(groups);
+      this.#next(groups, this.#parts.checkpoints.spaceBytes());
     } catch (error) {
       this.#failed(error);
       return;
@@ -115,13 +115,14 @@ export class SegmentRewriteScheduler {
    * @throws DiskError if there is not enough disk space for that
    */
   #releaseDueSegments(): void {
-    const { log, state, commits, disk, dir, options } = this.#parts;
+    const { log, state, commits, checkpoints, disk, dir, options } = this.#parts;
     const due = log.files.find((f) => f.last >= state.imageSegment && f.isRewriteDue);
     if (commits.isImageInProgress || this.isStopping || due === undefined) return;
     // A commit that finds no space stops the member, so write nothing unless the whole repair fits.
-    const needed = rewriteSpaceBytes([due], options.segmentBytes) + state.size.buckets.reduce((a, b) => a + b, 0);
+    const imageBytes = state.size.buckets.reduce((a, b) => a + b, 0);
+    const needed = imageBytes + checkpoints.spaceBytes() + rewriteSpaceBytes([due], options.segmentBytes);
     const free = disk.freeBytes(dir);
-    if (free < needed) throw rewriteSpaceError(dir, needed, free);
+    if (free < needed) throw noSpaceError('a rewrite', dir, { needed, free });
     commits.leaveTail = true;
     commits.defer();
   }
@@ -164,13 +165,14 @@ export class SegmentRewriteScheduler {
 
   /**
    * Chooses the files to rewrite next.
+   * @param checkpointBytes  the space for the index checkpoint that must precede the rewrite; 0 once it is written
    * @throws DiskError if there is not enough disk space to rewrite any of them
    */
-  #next(groups: readonly (readonly LogSegmentFile[])[]): readonly LogSegmentFile[] {
+  #next(groups: readonly (readonly LogSegmentFile[])[], checkpointBytes: number): readonly LogSegmentFile[] {
     const { disk, dir, options } = this.#parts;
     const free = disk.freeBytes(dir);
-    const { files, needed } = chooseNextRewrite(groups, options.segmentBytes, free);
-    if (files === undefined) throw rewriteSpaceError(dir, needed, free);
+    const { files, needed } = chooseNextRewrite(groups, options.segmentBytes, free - checkpointBytes);
+    if (files === undefined) throw noSpaceError('a rewrite', dir, { needed: checkpointBytes + needed, free });
     return files;
   }
 
@@ -186,7 +188,7 @@ export class SegmentRewriteScheduler {
         if (this.#isOver || log.retiredBytes > pinnedBytesMax) return;
         const groups = this.#groups(reason, end.segment, done);
         if (groups.length === 0) return;
-        const files = this.#next(groups);
+        const files = this.#next(groups, 0);
         done.add(await rewriteSegments(this.#parts, { files, snapshot, deadAsOf: end }));
         for (const file of files) this.#reportRepair(file);
       }
@@ -212,15 +214,18 @@ export class SegmentRewriteScheduler {
    * @throws StoreCorruptError if it finds another such segment; DiskError
    */
   async rewriteEverything(): Promise<void> {
-    const { log } = this.#parts;
+    const { log, checkpoints } = this.#parts;
     for (const file of log.files) {
       file.failedRewrites = 0;
       // A read error may have been transient.
       if (file.damage?.isRepairable === false) this.#parts.repairs.examine(file);
       await this.#examined(file);
     }
-    while (this.#groups('defragmentation', Infinity).length > 0) {
+    for (;;) {
+      const groups = this.#groups('defragmentation', Infinity);
+      if (groups.length === 0) return;
       try {
+        if (!this.#isOver) this.#next(groups, checkpoints.spaceBytes());
         return await this.#rewriteAll('defragmentation');
       } catch (error) {
         this.#failed(error);

@@ -36,12 +36,13 @@ import {
   writeKillEntry,
 } from '../format.ts';
 import { damagedRowError, LogSegmentFile, RowDirectory } from '../log-file.ts';
+import { noSpaceError } from '../no-space-error.ts';
 import { type LogSnapshot, SnapshotExpiredError } from '../recovery/log-scan.ts';
 import { findIntactRecordsEnd } from '../recovery/record-verifier.ts';
 import { RowInventory } from '../repair/row-inventory.ts';
 import type { DamagedRow } from '../repair/segment-damage.ts';
 import type { StoreContext } from '../store-context.ts';
-import { rewriteMarginBytes, rewriteSpaceBytes, rewriteSpaceError } from './rewrite-groups.ts';
+import { rewriteMarginBytes, rewriteSpaceBytes } from './rewrite-groups.ts';
 import { findRewriteMismatch } from './verify-rewrite.ts';
 
 /** Bytes read and copied in one slice: less than 1 ms with checksums. */
@@ -177,7 +178,8 @@ class SegmentRewrite {
     this.#spaceCheckedAt = this.#out.end;
     const free = disk.freeBytes(dir) - this.#inFlight;
     if (free >= rewriteMarginBytes(0, options.segmentBytes) / 2) return;
-    throw rewriteSpaceError(dir, rewriteSpaceBytes(this.#job.files, options.segmentBytes), free + this.#out.end);
+    const needed = rewriteSpaceBytes(this.#job.files, options.segmentBytes);
+    throw noSpaceError('a rewrite', dir, { needed, free: free + this.#out.end });
   }
 
   /**

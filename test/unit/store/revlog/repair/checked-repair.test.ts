@@ -257,3 +257,95 @@ describe('a nearly full disk', () => {
     backend.abandon();
   });
 });
+
+describe('a nearly full disk with a large index checkpoint pending', () => {
+  const pagesBytes = (): number => sizeOf(disk.list(dir).filter((name) => name.endsWith('.pages')));
+  const sizeOf = (names: readonly string[]): number =>
+    names.reduce((sum, name) => sum + (disk.stat(`${dir}/${name}`)?.bytes ?? 0), 0);
+  const longKey = (i: number): Buffer => Buffer.from(`${i}/`.padEnd(100, 'k'));
+  let backend: LogBackend;
+
+  const commit = (): Promise<void> => settle(clock, new Promise<void>((done) => backend.commit(done)));
+
+  /** Dirties about 5 MB of index pages. */
+  function addKeys(): void {
+    for (let i = 0; i < 20_000; i++) {
+      const [main, key] = [backend.lastMain + 1, longKey(i)];
+      backend.append({ main, sub: 0, tombstone: false, key, kv: kvBytes(key, main, Buffer.of(1), 0n), lease: 0n });
+    }
+    backend.setConsistentIndex(backend.lastMain, 1);
+  }
+
+  /** Makes the free space follow the size of the store's files, from `bytes` on. */
+  function leaveFree(bytes: number): void {
+    const capacity = sizeOf(disk.list(dir)) + bytes;
+    disk.freeBytes = () => capacity - sizeOf(disk.list(dir));
+  }
+
+  beforeEach(async () => {
+    // The first segment is finished, and has too few dead rows for a background rewrite.
+    await fill(disk, true);
+    backend = open(disk, clock, {
+      ...options,
+      segmentBytes: 8 * mebibyte,
+      checkpointBytes: 64 * mebibyte,
+      cacheBytes: 64 * mebibyte,
+    });
+    return () => backend.abandon();
+  });
+
+  it('refuses a defragmentation, and completes it once the stated space is freed', async () => {
+    addKeys();
+    await commit();
+    const before = pagesBytes();
+    leaveFree(2 * mebibyte);
+    const refusal = await settle(clock, backend.defragment()).then(String, String);
+    expect({ refusal, bytes: pagesBytes() }).toEqual({ refusal: expect.stringContaining('MB more'), bytes: before });
+    leaveFree(disk.freeBytes() + Number(/free (\d+) MB more/.exec(refusal)?.[1]) * 1e6);
+    await settle(clock, backend.defragment());
+    expect(backend.stats.deadBytes).toBe(0);
+  });
+
+  it.each([
+    ['the scrub', (): unknown => (flipRow(1150), scrub(backend))],
+    ['a compaction', (): unknown => mains(1200, last).forEach((main) => supersede(backend, main))],
+  ])('postpones the rewrite that %s asks for, until the checkpoint fits too', async (_, ask) => {
+    const path = segmentOf(disk);
+    addKeys();
+    await commit();
+    const before = pagesBytes();
+    leaveFree(2 * mebibyte);
+    await ask();
+    await commit();
+    await runTurns(clock, 400);
+    expect(pagesBytes()).toBe(before);
+    leaveFree(8 * mebibyte);
+    clock.advance(30_000);
+    await runTurns(clock, 400);
+    expect(disk.stat(path)).toBeUndefined();
+  });
+
+  it.each([
+    ['when the store is idle', (): unknown => clock.advance(60_000)],
+    ['to release memory', (): unknown => settle(clock, backend.releaseMemory())],
+    ['at a shutdown', (): unknown => settle(clock, backend.close())],
+  ])('skips the checkpoint %s', async (_, ask) => {
+    addKeys();
+    await commit();
+    const before = pagesBytes();
+    leaveFree(2 * mebibyte);
+    await ask();
+    await runTurns(clock, 400);
+    expect(pagesBytes()).toBe(before);
+  });
+
+  it('postpones a rewrite whose checkpoint has outgrown the disk while it waited to begin', async () => {
+    const before = pagesBytes();
+    leaveFree(2 * mebibyte);
+    for (const main of mains(1200, last)) supersede(backend, main);
+    // The rewrite is scheduled after this commit, and its checkpoint begins with the next.
+    backend.commit(() => clock.defer(addKeys));
+    await runTurns(clock, 400);
+    expect(pagesBytes()).toBe(before);
+  });
+});
