@@ -35,27 +35,38 @@ export function explainConfig(options: RawServerOptions, given: { readonly argv:
   lines.push('', set.length === 0 ? 'All settings have their default values.' : 'Set:');
   for (const flag of set) {
     const value = options.values.get(flag.name);
-    const shown = flag.name.endsWith('password') ? '***' : value === undefined ? '' : formatSetting(flag, value);
+    const { shown, note = '' } = formatSetting(flag, value, options.configFile !== undefined);
     const from =
       options.configFile !== undefined ? flag.key : flags.includes(flag) ? `--${flag.name}` : flagEnvVarName(flag.name);
-    lines.push(`  ${flag.name} = ${shown}  (${from}; default ${JSON.stringify(flag.value)})`);
+    lines.push(`  ${flag.name} = ${shown}  (${from}; default ${JSON.stringify(flag.value)}${note})`);
   }
   const warnings = remarks.filter((r) => r.level === 'warn' && !('ignored' in r.fields));
   if (warnings.length > 0)
     lines.push(
       '',
       'Warnings:',
-      ...warnings.map(
-        (r) => `  ${[r.message, ...Object.values(r.fields).filter((v) => typeof v === 'string')].join(': ')}`,
-      ),
+      ...warnings.map(({ message, fields }) => {
+        const details = Object.entries(fields).filter(([name, v]) => name !== 'event' && typeof v === 'string');
+        return `  ${[message, ...details.map(([, v]) => v)].join(': ')}`;
+      }),
     );
   lines.push('', 'The configuration is valid.', '');
   return lines.join('\n');
 }
 
-/** A duration begins with its milliseconds, which scripts may read. */
-function formatSetting({ kind }: ServerFlagDef, value: ServerFlagValue): string {
-  if (kind !== 'duration' || typeof value !== 'number') return formatServerFlagValue(value);
+/**
+ * Formats a value for scripts, which read `shown`. A duration is its bare milliseconds there, and `note` has the unit.
+ * The exception is `scrub-interval` in a file: copied back, its bare number would make the scrub run without a pause.
+ */
+function formatSetting(
+  { name, kind }: ServerFlagDef,
+  value: ServerFlagValue | undefined,
+  isFromFile: boolean,
+): { readonly shown: string; readonly note?: string } {
+  if (name.endsWith('password')) return { shown: '***' };
+  const shown = value === undefined ? '' : formatServerFlagValue(value);
+  if (kind !== 'duration' || typeof value !== 'number') return { shown };
   const usual = formatDuration(value);
-  return value === 0 || usual === `${value}ms` ? `${value} ms` : `${value} ms, or ${usual}`;
+  const withUnit = value === 0 || usual === `${value}ms` ? `${value} ms` : `${value} ms, or ${usual}`;
+  return isFromFile && name === 'scrub-interval' ? { shown: withUnit } : { shown, note: `; set to ${withUnit}` };
 }

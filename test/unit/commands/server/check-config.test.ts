@@ -51,6 +51,26 @@ describe('--check-config', () => {
   });
 
   it.each([
+    [
+      '--scrub-interval=24h',
+      'scrub-interval = 86400000  (--scrub-interval; default "24h0m0s"; set to 86400000 ms, or 24h0m0s)',
+    ],
+    ['--corrupt-check-time=0', 'corrupt-check-time = 0  (--corrupt-check-time; default "0s"; set to 0 ms)'],
+  ])('shows %s as a bare number for scripts, and with its unit after the default', (flag, line) => {
+    expect(explain([flag])).toContain(`  ${line}\n`);
+  });
+
+  it("shows one of etcd's durations from a file as a bare number, too", () => {
+    expect(explainFile('grpc-keepalive-timeout: 30000000000')).toContain(
+      '  grpc-keepalive-timeout = 30000  (grpc-keepalive-timeout; default "20s"; set to 30000 ms, or 30s)\n',
+    );
+  });
+
+  it('shows a warning without its event name', () => {
+    expect(explainFile('scrub-interval: 1ms')).toContain('means nanoseconds\n');
+  });
+
+  it.each([
     ['86400', true],
     ['999ms', true],
     ['1s', false],
