@@ -324,3 +324,12 @@ export const damagedRowAfterWrite: Status = {
   code: errors.damagedRow.code,
   message: `${errors.damagedRow.message}; the write may have been applied`,
 };
+
+/**
+ * `errors.memberWasDamaged` for corrupt records that no client has needed, so that a compaction cures the member.
+ * Specific to tsetcd.
+ */
+export const memberWasDamagedCurably: Status = {
+  code: errors.memberWasDamaged.code,
+  message: `${errors.memberWasDamaged.message}; or avoid the restore: write or delete the keys that its log names, and then compact`,
+};

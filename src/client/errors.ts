@@ -1,5 +1,13 @@
 /** Typed errors of the client library. */
-import { Code, damagedRowAfterWrite, errors, RpcError, type ErrorName, type Status } from '../api/status.ts';
+import {
+  Code,
+  damagedRowAfterWrite,
+  errors,
+  memberWasDamagedCurably,
+  RpcError,
+  type ErrorName,
+  type Status,
+} from '../api/status.ts';
 import { enableCrossCopyInstanceof } from '../base/cross-copy-instanceof.ts';
 import { channelClosedStatus } from '../wire/channel-options.ts';
 
@@ -60,6 +68,7 @@ const byMessage = new Map(Object.entries(errors).map(([name, { message }]) => [m
  */
 export function etcdErrorName({ code, message }: Status): ErrorName | 'unknown' {
   if (message === damagedRowAfterWrite.message) return 'damagedRow';
+  if (message === memberWasDamagedCurably.message) return 'memberWasDamaged';
   return byText.get(`${code} ${message}`) ?? (code === Code.Unknown ? byMessage.get(message) : undefined) ?? 'unknown';
 }
 

@@ -332,8 +332,9 @@ function noSpaceFinding(c: RuleContext, id: bigint): DoctorFinding {
 
 const corruptRowText =
   'a record is corrupt on the disk of the member: its key, or an earlier version of it, cannot be read. All other keys are still served';
-const corruptRowRemedy =
-  "check the disk. The member's log names the key: write it again, or delete it; docs/runbooks/damaged-data.md shows how to copy the intact data to another disk";
+const corruptKeyRemedy = "check the disk. The member's log names the key: write it again, or delete it";
+const salvageRemedy = 'docs/runbooks/damaged-data.md shows how to copy the intact data to another disk';
+const corruptRowRemedy = `${corruptKeyRemedy}, and then compact; ${salvageRemedy}`;
 
 /** Reports a corrupt record on disk even if no CORRUPT alarm is raised, since disarming the alarm repairs nothing. */
 function* checkCorruptRows({ facts, met }: RuleContext): Generator<DoctorFinding, void> {
@@ -364,7 +365,11 @@ function corruptAlarmFinding(c: RuleContext, id: bigint): DoctorFinding {
   const about = { id: 'corrupt', severity: 'critical', member: id.toString(16) } as const;
   const disarm = c.command('alarm disarm');
   if (c.facts.isCorrupt === true)
-    return { ...about, what: corruptRowText, remedy: `${corruptRowRemedy}; then ${disarm}` };
+    return {
+      ...about,
+      what: corruptRowText,
+      remedy: `${corruptKeyRemedy}; compact the history; ${salvageRemedy}; then ${disarm}`,
+    };
   if (c.facts.members?.length === 1 && c.facts.hashes.length === 0)
     return {
       ...about,

@@ -1,6 +1,6 @@
 /** Configuration changes: checks them, proposes them, and applies them when they are committed. */
 import { ConfChangeCodec } from '../../api/gen/raftpb.ts';
-import { errors, type Status } from '../../api/status.ts';
+import { errors, memberWasDamagedCurably, type Status } from '../../api/status.ts';
 import { formatDuration } from '../../base/duration.ts';
 import { invariant } from '../../base/invariant.ts';
 import type { LogFields } from '../../base/log.ts';
@@ -63,7 +63,9 @@ export class MembershipChanger {
     // a corrupt row would keep it from ever joining. As a voter, it could then not be removed either.
     if (corruptRows !== undefined && cluster.members().length === 1)
       corruptRows.inspect((hasLostRows) =>
-        hasLostRows ? done(errors.memberWasDamaged, undefined) : this.#add(peerUrls, isLearner, done),
+        hasLostRows
+          ? done(corruptRows.areServed ? errors.memberWasDamaged : memberWasDamagedCurably, undefined)
+          : this.#add(peerUrls, isLearner, done),
       );
     else this.#add(peerUrls, isLearner, done);
   }

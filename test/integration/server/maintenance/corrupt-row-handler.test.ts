@@ -236,6 +236,17 @@ describe('a single member with a corrupt record', () => {
     await member.close();
   });
 
+  it('advises a compaction when it rejects MemberAdd, unless a client has needed the record', async () => {
+    const member = await startMember({ dataDir: await withDamage() });
+    const add = (): Promise<unknown> => member.client.call(rpc.Cluster.memberAdd, { peerURLs: ['http://127.0.0.1:1'] });
+    const advice = expect.stringContaining('and then compact') as string;
+    await expect(add()).rejects.toMatchObject({ reason: 'memberWasDamaged', message: advice });
+    await expect(member.client.getText('bad')).rejects.toThrow(damaged);
+    await corruptRaised(member);
+    await expect(add()).rejects.toMatchObject({ message: errors.memberWasDamaged.message });
+    await member.close();
+  });
+
   it('serves the key again after it is overwritten or deleted', async () => {
     const member = await startMember({ dataDir: await withDamage() });
     const { client } = member;

@@ -673,6 +673,8 @@ describe('doctor on cluster members', () => {
     ]);
     expect(found?.remedy).toMatch(/write it again, or delete it; .*damaged-data.*; then tsetcd alarm disarm/);
     expect(said({ ...alone, alarms: [], isCorrupt: true })).toEqual([mentioning('warning damaged-row:')]);
+    expect(found?.remedy).toContain('compact');
+    expect(findings({ ...alone, alarms: [], isCorrupt: true })[0]?.remedy).toContain('delete it, and then compact;');
     // If there was too much data to read it all, the finding names both possible causes.
     expect(findings(alone)[0]).toMatchObject({
       what: expect.stringMatching(/a record is corrupt on the disk, or the data differed/) as string,
