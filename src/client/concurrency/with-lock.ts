@@ -8,7 +8,7 @@ import { Mutex } from './mutex.ts';
 import { isClusterOutageError, pauseBeforeRetry } from '../outage.ts';
 import { Session, type WaitOptions } from './session.ts';
 import { Semaphore } from './semaphore.ts';
-import { combineAbortSignals } from '../signals.ts';
+import { allowManyAbortListeners, combineAbortSignals } from '../signals.ts';
 import { waitAtMost } from '../timers.ts';
 import { usableOptions } from '../checks/ignored-arguments.ts';
 
@@ -120,9 +120,11 @@ async function runWhileLocked<T>(
   const { signal: lost } = combineAbortSignals(lock.lost);
   const key = copyBytes(lock.key);
   const ended = new AbortController();
+  const { signal } = combineAbortSignals(lost, ended.signal);
+  allowManyAbortListeners(signal);
   let result: T;
   try {
-    result = await work(lock, combineAbortSignals(lost, ended.signal).signal);
+    result = await work(lock, signal);
   } finally {
     // Tasks that the work has left running must stop before another process holds the lock.
     ended.abort();

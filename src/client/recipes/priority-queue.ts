@@ -14,7 +14,7 @@ import type { Client } from '../client.ts';
 import { callOptionSchema, validateOptions } from '../known-options.ts';
 import { keyWithPrefix, backOffAfterConflict, uniqueValue } from './keys.ts';
 import { QueueConsumer, rethrowWithPrefixes } from './queue-consumer.ts';
-import { runInTurn, stalledTurnMs, type Turn } from './turns.ts';
+import { runInTurn } from './turns.ts';
 import { recoverLostResponse } from '../outage.ts';
 import { responseRevision } from '../revision.ts';
 import { checkArgumentCount, usableOptions } from '../checks/ignored-arguments.ts';
@@ -46,42 +46,43 @@ export class PriorityQueue extends QueueConsumer {
     if (!Number.isInteger(priority) || priority < 0 || priority > priorityMax)
       throw new TypeError(`a priority is a whole number from 0 to ${priorityMax}, not ${String(priority)}`);
     const prefix = keyWithPrefix(this.prefix, String(priority).padStart(priorityDigits, '0'));
-    const wait = { signal: options.signal, patienceMs: Math.min(stalledTurnMs, options.timeoutMs ?? Infinity) };
-    await runInTurn(this.client, `enqueue ${bytesToLatin1(prefix)}`, wait, (turn) =>
-      this.#enqueue(value, prefix, turn, options),
-    ).catch((error: unknown) => rethrowWithPrefixes(error, this.prefix));
-  }
-
-  async #enqueue(value: Bytes, prefix: Uint8Array, turn: Turn, options: CallOptions): Promise<void> {
-    const guard = guardKey(prefix);
+    const name = `enqueue ${bytesToLatin1(prefix)}`;
     for (let attempt = 0; ; attempt++) {
-      const found = await this.client
-        .txn()
-        .then(
-          op.get(prefix, { prefix: true, keysOnly: true, sort: { by: 'KEY', order: 'DESCEND' }, limit: 1 }),
-          op.get(guard),
-        )
-        .commit(options);
-      turn.recordResponse();
-      const [last, written] = found.responses.map((r) => r.responseRange?.kvs[0]);
-      const next = last === undefined ? 0 : Number(utf8Text(last.key.subarray(prefix.length + 1))) + 1;
-      // An item that is taken keeps its number, and returns to its place. The guard's version counts all items so far.
-      const number = Math.max(next || 0, written?.version ?? 0);
-      const key = keyWithPrefix(prefix, `/${String(number).padStart(16, '0')}`);
-      const mark = uniqueValue();
-      const write = this.client
-        .txn()
-        .if(compare.modRevision(guard, '<', responseRevision(found) + 1))
-        .then(op.put(guard, mark), op.put(key, value))
-        .commit(options);
-      const { succeeded } = await recoverLostResponse(write, options, async (call) => {
-        // Another writer may have used the same number, so check who wrote the guard together with the item.
-        const revision = (await this.client.getOne(key, call))?.createRevision;
-        return (await this.client.getText(guard, { ...call, revision })) === mark && { succeeded: true };
-      });
-      turn.recordResponse();
-      if (succeeded) return;
+      const isStored = await runInTurn(this.client, name, options, (turn) => {
+        turn.limit();
+        return this.#tryEnqueue(value, prefix, options);
+      }).catch((error: unknown) => rethrowWithPrefixes(error, this.prefix));
+      if (isStored) return;
       await backOffAfterConflict(attempt, options);
     }
+  }
+
+  /** Returns false if another item of that priority was written meanwhile. */
+  async #tryEnqueue(value: Bytes, prefix: Uint8Array, options: CallOptions): Promise<boolean> {
+    const guard = guardKey(prefix);
+    const found = await this.client
+      .txn()
+      .then(
+        op.get(prefix, { prefix: true, keysOnly: true, sort: { by: 'KEY', order: 'DESCEND' }, limit: 1 }),
+        op.get(guard),
+      )
+      .commit(options);
+    const [last, written] = found.responses.map((r) => r.responseRange?.kvs[0]);
+    const next = last === undefined ? 0 : Number(utf8Text(last.key.subarray(prefix.length + 1))) + 1;
+    // An item that is taken keeps its number, and returns to its place. The guard's version counts all items so far.
+    const number = Math.max(next || 0, written?.version ?? 0);
+    const key = keyWithPrefix(prefix, `/${String(number).padStart(16, '0')}`);
+    const mark = uniqueValue();
+    const write = this.client
+      .txn()
+      .if(compare.modRevision(guard, '<', responseRevision(found) + 1))
+      .then(op.put(guard, mark), op.put(key, value))
+      .commit(options);
+    const { succeeded } = await recoverLostResponse(write, options, async (call) => {
+      // Another writer may have used the same number, so check who wrote the guard together with the item.
+      const revision = (await this.client.getOne(key, call))?.createRevision;
+      return (await this.client.getText(guard, { ...call, revision })) === mark && { succeeded: true };
+    });
+    return succeeded;
   }
 }

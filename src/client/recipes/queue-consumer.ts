@@ -24,8 +24,7 @@ import { EtcdError, LeaseExpiredError } from '../errors.ts';
 import { combineAbortSignals } from '../signals.ts';
 import { deleteIfUnchanged, keyWithPrefix, uniqueValue } from './keys.ts';
 import { Message } from './message.ts';
-import { runInTurn, stalledTurnMs, type Turn } from './turns.ts';
-import { clientClock } from '../timers.ts';
+import { runInTurn, type Turn } from './turns.ts';
 import { responseRevision } from '../revision.ts';
 import { mayWriteHaveApplied } from '../retry.ts';
 import { type WatchedRange, waitForState } from '../range-follower.ts';
@@ -171,11 +170,26 @@ export abstract class QueueConsumer {
     options: WaitOptions,
     consume: (first: FirstItem) => Promise<T>,
   ): Promise<T> {
-    return runInTurn(this.client, `${method} ${bytesToLatin1(this.prefix)}`, options, async (turn) => {
-      const first = await this.#first(options, method === 'take', turn);
-      const stalled = clientClock.after(stalledTurnMs, turn.pass);
-      return consume(first).finally(() => stalled.cancel());
-    });
+    const { signal } = options;
+    // A call that begins during an outage fails like the first one, instead of waiting silently behind it.
+    const beforeWaiting = (): Promise<void> =>
+      waitForState(this.client, { operation: 'queue', signal }, async () => {
+        await this.client
+          .txn()
+          .then(op.get(this.prefix, { keysOnly: true }))
+          .commit(options);
+        return { result: undefined };
+      });
+    return runInTurn(
+      this.client,
+      `${method} ${bytesToLatin1(this.prefix)}`,
+      { signal, beforeWaiting },
+      async (turn) => {
+        const first = await this.#first(options, method === 'take', turn);
+        turn.limit();
+        return consume(first);
+      },
+    );
   }
 
   /** Returns undefined if another consumer has taken the item. */
@@ -260,14 +274,13 @@ export abstract class QueueConsumer {
     const rereadOn: WatchedRange[] = [{ key: this.prefix, rangeEnd: prefixEnd(this.prefix), only: 'put' }];
     if (withTaken) rereadOn.push({ key: this.#taker, rangeEnd: prefixEnd(this.#taker), only: 'delete' });
     // A consumer that has waited for its turn outlasts an outage, as one that has waited for an item does.
-    const retries = turn.wasReached ? 'outages' : undefined;
+    const retries = turn.hasWaited ? 'outages' : undefined;
     return waitForState(this.client, { operation: 'queue', signal: options.signal, retries }, async () => {
       for (;;) {
         const { responses, header } = await this.client
           .txn()
           .then(op.get(this.prefix, { prefix: true, sort: { by: this.#sort, order: 'ASCEND' }, limit: 1 }), ...aside)
           .commit(options);
-        turn.recordResponse();
         const [items = [], taken = [], takers = []] = responses.map((r) => r.responseRange?.kvs ?? []);
         if (await this.#putBack(taken, takers)) continue;
         const [kv] = items;

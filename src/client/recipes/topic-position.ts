@@ -86,9 +86,11 @@ export class SubscriberPosition {
    */
   async claim(from: 'now' | 'oldest'): Promise<void> {
     for (;;) {
+      // Nothing may come between reading and writing the position, or a busy subscriber would always move it first.
+      const subscription = await this.#readSubscription();
       const { kvs, header } = await readCurrentKey(this.#client, this.#keys.position, { signal: this.#signal });
       this.readAt = responseRevision({ header });
-      if (await this.#takeOver(kvs[0], from === 'oldest' ? 0 : this.readAt)) return;
+      if (await this.#takeOver(kvs[0], subscription, from === 'oldest' ? 0 : this.readAt)) return;
     }
   }
 
@@ -107,15 +109,15 @@ export class SubscriberPosition {
     const isUnchanged = stored.modRevision === this.#written && utf8Text(stored.value) === String(this.revision);
     if (isUnchanged) return header;
     // The endpoints may lead to a copy by now.
-    const revision = decidePosition(stored, await this.#readSubscription());
+    const subscription = await this.#readSubscription();
+    const revision = decidePosition(stored, subscription);
     if (String(revision) === utf8Text(stored.value)) [this.revision, this.#written] = [revision, stored.modRevision];
-    else if (!(await this.#takeOver(stored, 0))) throw new SupersededError(supersededMessage);
+    else if (!(await this.#takeOver(stored, subscription, 0))) throw new SupersededError(supersededMessage);
     return header;
   }
 
   /** @param start  the position if none is stored */
-  async #takeOver(stored: KeyValue | undefined, start: number): Promise<boolean> {
-    const subscription = stored && (await this.#readSubscription());
+  async #takeOver(stored: KeyValue | undefined, subscription: KeyValue | undefined, start: number): Promise<boolean> {
     this.#written = stored?.modRevision ?? 0;
     // The position is corrected before the subscription's key vouches for it.
     if (!(await this.#write(stored === undefined ? start : decidePosition(stored, subscription)))) return false;

@@ -1,88 +1,82 @@
 /**
- * Lets one client's calls on the same keys take turns. Run together, all but one would lose each transaction, so N calls
- * would need N² requests. Turns only save requests: the transactions are also safe without them.
+ * Lets one client's attempts on the same keys take turns. Run together, all but one would lose each transaction, so N
+ * calls would need N² requests. Turns only save requests: the transactions are also safe without them. So at any sign of
+ * trouble the line is dissolved, and all its attempts start at once.
  */
+import type { Timer } from '../../base/clock.ts';
 import type { Client } from '../client.ts';
+import { EtcdError } from '../errors.ts';
 import { allowManyAbortListeners } from '../signals.ts';
 import { clientClock } from '../timers.ts';
 
-/** A call that makes no progress for this long no longer holds up the others, ms. Its member may be frozen. */
-export const stalledTurnMs = 3000;
+/** How long an attempt may hold up the others, ms. If it takes longer, its member may be frozen or unreachable. */
+const stalledTurnMs = 500;
 
-interface Line {
-  /** Starts each waiting call, in order of arrival. */
-  readonly waiting: Set<() => void>;
-  holder: object | undefined;
-  /** When the cluster last responded to a call of this line; undefined if it has not. */
-  respondedMs: number | undefined;
-}
+/** Starts each waiting attempt, in order of arrival. */
+type Line = Set<() => void>;
 
 export interface Turn {
-  /** Whether the cluster has responded to an earlier call of the line, so that the endpoints are known to be right. */
-  readonly wasReached: boolean;
-  /** Records that the cluster has responded. */
-  recordResponse(): void;
-  /** Starts the next call before this one has ended. */
-  pass(): void;
+  /** Whether the attempt had to wait for others. */
+  readonly hasWaited: boolean;
+  /** Limits the rest of the turn to `stalledTurnMs`. Before that, an attempt may wait for as long as it needs. */
+  limit(): void;
 }
 
 export interface TurnOptions {
-  /** Starts the work at once, which must then reject. */
+  /** Starts the attempt at once, which must then reject. */
   readonly signal?: AbortSignal | undefined;
-  /** Starts the work once the line has had no response for this long, ms. Default: never. */
-  readonly patienceMs?: number | undefined;
+  /** Runs before the attempt joins a line. */
+  readonly beforeWaiting?: (() => Promise<void>) | undefined;
 }
 
 const linesByClient = new WeakMap<Client, Map<string, Line>>();
 
-/** Runs `work` after the client's earlier calls with the same name. */
+/** Runs `attempt` after the client's earlier attempts with the same name. */
 export async function runInTurn<T>(
   client: Client,
   name: string,
-  options: TurnOptions,
-  work: (turn: Turn) => Promise<T>,
+  { signal, beforeWaiting }: TurnOptions,
+  attempt: (turn: Turn) => Promise<T>,
 ): Promise<T> {
   const lines = linesByClient.get(client) ?? new Map<string, Line>();
-  const line = lines.get(name) ?? { waiting: new Set(), holder: undefined, respondedMs: undefined };
-  linesByClient.set(client, lines.set(name, line));
-  const call = {};
-  const pass = (): void => {
-    if (line.holder !== call) return;
-    line.holder = undefined;
-    const [next] = line.waiting;
-    if (next === undefined) lines.delete(name);
-    else next();
+  linesByClient.set(client, lines);
+  const hasWaited = lines.has(name);
+  if (hasWaited && beforeWaiting !== undefined) await beforeWaiting();
+  const existing = lines.get(name);
+  const line = existing ?? new Set();
+  lines.set(name, line);
+  const isFirst = existing === undefined || (await waitInLine(line, signal));
+  const holdsTurn = (): boolean => isFirst && lines.get(name) === line;
+  const dissolve = (): void => {
+    if (!holdsTurn()) return;
+    lines.delete(name);
+    for (const start of line) start();
   };
-  if (line.holder === undefined) line.holder = call;
-  else if (options.signal?.aborted !== true) await waitInLine(line, call, options);
+  let stalled: Timer | undefined;
   try {
-    const recordResponse = (): void => void (line.respondedMs = clientClock.mono());
-    return await work({ wasReached: line.respondedMs !== undefined, recordResponse, pass });
+    return await attempt({ hasWaited, limit: () => void (stalled = clientClock.after(stalledTurnMs, dissolve)) });
   } catch (error) {
     // The others may fail in the same way, and must not do so one timeout after another.
-    if (line.holder === call && options.signal?.aborted !== true) for (const start of line.waiting) start();
+    if (error instanceof EtcdError && signal?.aborted !== true) dissolve();
     throw error;
   } finally {
-    pass();
+    stalled?.cancel();
+    const [next] = line;
+    if (next === undefined) dissolve();
+    else if (holdsTurn()) next();
   }
 }
 
-function waitInLine(line: Line, call: object, { signal, patienceMs = Infinity }: TurnOptions): Promise<void> {
+/** Resolves with false if the signal has ended the wait. */
+function waitInLine(line: Line, signal: AbortSignal | undefined): Promise<boolean> | false {
+  if (signal?.aborted === true) return false;
   return new Promise((resolve) => {
     const start = (): void => {
-      line.waiting.delete(start);
-      line.holder ??= call;
-      timer?.cancel();
+      line.delete(start);
       signal?.removeEventListener('abort', start);
-      resolve();
+      resolve(signal?.aborted !== true);
     };
-    const checkProgress = (): void => {
-      const leftMs = (line.respondedMs ?? -Infinity) + patienceMs - clientClock.mono();
-      if (leftMs > 0) timer = clientClock.after(leftMs, checkProgress);
-      else start();
-    };
-    let timer = patienceMs === Infinity ? undefined : clientClock.after(patienceMs, checkProgress);
-    line.waiting.add(start);
+    line.add(start);
     if (signal) allowManyAbortListeners(signal);
     signal?.addEventListener('abort', start);
   });

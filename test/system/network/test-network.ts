@@ -199,6 +199,7 @@ export class TestNetwork {
     const script = `require(${JSON.stringify(this.programs.library)}).clusterHealth(${JSON.stringify(options)})
       .then(({ members }) => console.log(JSON.stringify(members, (_, v) => (typeof v === 'bigint' ? String(v) : v))))`;
     const { isOk, output } = await this.run([this.programs.node, '-e', script]);
+    console.error(`clusterHealth: ${output.slice(-600)}`);
     return isOk ? JSON.parse(output.split('\n').find((line) => line.startsWith('[')) ?? '[]') : [];
   }
 

@@ -6,7 +6,7 @@ import { describe, expect, it, vi } from 'vitest';
 import * as lib from '../../../../src/client/index.ts';
 import { memberForEach } from '../../../support/member-hooks.ts';
 import { scratch } from '../../../support/scratch.ts';
-import { until } from '../../../support/wait.mjs';
+import { nextTurn, until } from '../../../support/wait.mjs';
 
 const { dir } = scratch();
 let client: lib.Client;
@@ -172,7 +172,8 @@ describe("one client's concurrent queue calls", () => {
     abort.abort();
     await expect(results.splice(30, 1)[0]).rejects.toMatchObject({ reason: 'contextCanceled' });
     await Promise.all(results);
-    expect(call.mock.calls.length).toBeLessThan(4 * 60);
+    // A pause of the machine dissolves the line, which costs two more requests for each waiting call.
+    expect(call.mock.calls.length).toBeLessThan(10 * 60);
     expect(await client.list('jobs/')).toHaveLength(59);
   });
 
@@ -182,7 +183,7 @@ describe("one client's concurrent queue calls", () => {
     const items = times(32, () => (method === 'take' ? queue.take(session) : queue.dequeue()));
     for (let i = 0; i < 32; i++) await queue.enqueue(String(i));
     expect(new Set((await Promise.all(items)).map(({ text }) => text)).size).toBe(32);
-    expect(call.mock.calls.length).toBeLessThan(6 * 32);
+    expect(call.mock.calls.length).toBeLessThan(12 * 32);
   });
 
   it('do not wait for a call that gets no response', async () => {
@@ -191,6 +192,31 @@ describe("one client's concurrent queue calls", () => {
     void queue.enqueue('stuck', 1);
     await queue.enqueue('next', 1);
     expect((await queue.dequeue()).text).toBe('next');
+  });
+
+  it('no longer wait for a stalled call once it has held up others', async () => {
+    const queue = new lib.PriorityQueue(client, 'jobs');
+    const call = vi.spyOn(client.connection, 'call').mockReturnValueOnce(new Promise(() => undefined));
+    void queue.enqueue('stuck', 1);
+    await queue.enqueue('next', 1);
+    call.mockClear();
+    const later = queue.enqueue('later', 1);
+    await nextTurn();
+    expect(call).toHaveBeenCalled();
+    await later;
+  });
+
+  it('report an error of their own while an earlier consumer waits', async () => {
+    const queue = new lib.Queue(client, 'jobs');
+    const call = vi.spyOn(client.connection, 'call');
+    const first = queue.dequeue();
+    await until('the first read', () => call.mock.settledResults.some(({ type }) => type === 'fulfilled'));
+    const error = new RangeError('refused');
+    call.mockRejectedValueOnce(error);
+    const second = queue.dequeue().catch((problem: unknown) => problem);
+    expect(await second).toBe(error);
+    await queue.enqueue('job');
+    expect((await first).text).toBe('job');
   });
 
   it('pass an item on when the first consumer is aborted', async () => {

@@ -32,10 +32,10 @@ const written = (revision: number): object => ({ succeeded: true, header: { revi
 beforeEach(async () => {
   script = new ScriptedLayer();
   abort = new AbortController();
-  // The subscriber reads its stored position, revision 5, and its subscription. It claims the position with a write.
+  // The subscriber reads its subscription, and its stored position, revision 5. Its next call claims that position.
   script.answers.push(
-    { header: { revision: 9 }, kvs: [{ value: b('5'), createRevision: 2, modRevision: 6 }] },
     { header: { revision: 9 }, kvs: [{ value: b('{"format":1,"createRevision":2}'), modRevision: 3 }] },
+    { header: { revision: 9 }, kvs: [{ value: b('5'), createRevision: 2, modRevision: 6 }] },
     written(10),
   );
   news = new Topic(new Client(script.layer), 't').subscribe('s', { signal: abort.signal });
