@@ -85,9 +85,9 @@ export class SubscriberPosition {
    * no later message.
    */
   async claim(from: 'now' | 'oldest'): Promise<void> {
+    // Nothing may come between reading and writing the position, or a busy subscriber would always move it first.
+    const subscription = await this.#readSubscription();
     for (;;) {
-      // Nothing may come between reading and writing the position, or a busy subscriber would always move it first.
-      const subscription = await this.#readSubscription();
       const { kvs, header } = await readCurrentKey(this.#client, this.#keys.position, { signal: this.#signal });
       this.readAt = responseRevision({ header });
       if (await this.#takeOver(kvs[0], subscription, from === 'oldest' ? 0 : this.readAt)) return;
