@@ -13,6 +13,7 @@ import {
   type ClientDuplexStream,
   type StatusObject,
 } from '@grpc/grpc-js';
+import { setMaxListeners } from 'node:events';
 import { isIP, type Socket } from 'node:net';
 import type { PeerCertificate } from 'node:tls';
 import type { MethodDef } from '../api/gen/methods.ts';
@@ -80,6 +81,9 @@ const waitMs = 200;
 const connectErrorWaitMs = 250;
 const connectErrorLateMs = 20;
 
+/** How long the sockets of a closed channel may take to close by themselves, ms. */
+const abandonAfterMs = 1000;
+
 /** A grpc-js client, and the number of its open calls. */
 interface CountedClient {
   readonly client: Client;
@@ -104,7 +108,8 @@ class GrpcJsChannel implements Channel {
     const serverName = chooseServerName(target, options.tls);
     const channelCredentials = createChannelCredentials(target, options.tls, this.#connections);
     this.#createClient = () =>
-      shareLookups(
+      controlDialling(
+        this.#connections.abandoned,
         new Client(target.unix ? `unix:${target.address}` : target.address, channelCredentials, {
           'grpc.max_send_message_length': -1,
           'grpc.max_receive_message_length': options.receiveBytesMax,
@@ -487,9 +492,11 @@ function requestLookup(channel: unknown): void {
   getResolver(channel).updateResolution();
 }
 
-/** The private parts of grpc-js's resolvers. Only the one for DNS has a `lookup`. */
+/** The private parts of grpc-js's resolvers. Only the one for DNS has them. */
 interface ResolverInternals extends experimental.Resolver {
   readonly port?: number;
+  /** Set if the target is an IP address. */
+  readonly ipResult?: readonly { readonly addresses: readonly object[] }[] | null;
   lookup?: (host: string) => Promise<{ host: string; port: number }[]>;
 }
 
@@ -498,9 +505,14 @@ function getResolver(channel: unknown): ResolverInternals {
   return (channel as Internals).internalChannel.resolvingLoadBalancer.innerResolver;
 }
 
-/** Makes a client use the lookups of `host-lookup.ts`, in place of one system lookup for each channel. */
-function shareLookups(client: Client): Client {
+/**
+ * Makes a client use the lookups of `host-lookup.ts`, in place of one system lookup for each channel. Also adds `signal`
+ * to each address, which grpc-js passes to `net.connect`: it has no other way to end an attempt to connect.
+ */
+function controlDialling(signal: AbortSignal, client: Client): Client {
   const resolver = getResolver(client.getChannel());
+  for (const { addresses } of resolver.ipResult ?? [])
+    for (const address of addresses) Object.assign(address, { signal });
   // With this variable, grpc-js asks the name servers itself.
   if (resolver.lookup !== undefined && process.env['GRPC_NODE_USE_ALTERNATIVE_RESOLVER'] !== 'true')
     resolver.lookup = async (host) => {
@@ -510,7 +522,7 @@ function shareLookups(client: Client): Client {
         if (isMoved && client.getChannel().getConnectivityState(false) === connectivityState.READY)
           resolver.updateResolution();
       });
-      return addresses.map(({ address }) => ({ host: address, port: Number(resolver.port) }));
+      return addresses.map(({ address }) => ({ host: address, port: Number(resolver.port), signal }));
     };
   return client;
 }
@@ -531,7 +543,14 @@ function chooseServerName(target: ChannelTarget, tls: ChannelTls | undefined): s
 /** Tracks a channel's sockets, because grpc-js leaks sockets that connect while its client is closing. */
 class Connections {
   readonly #sockets = new Set<Socket>();
+  readonly #abandon = new AbortController();
+  /** Fires shortly after `close`. A socket that still dials a silent address would keep the process alive for minutes. */
+  readonly abandoned: AbortSignal = this.#abandon.signal;
   #closed = false;
+
+  constructor() {
+    setMaxListeners(0, this.abandoned);
+  }
 
   /**
    * Tracks a new socket until it closes.
@@ -555,6 +574,7 @@ class Connections {
 
   close(): void {
     this.#closed = true;
+    setTimeout(() => this.#abandon.abort(), abandonAfterMs).unref();
     // Calls cancelled in this event loop turn send their cancellations in the next turn. Close the sockets only after
     // that.
     setImmediate(() =>
