@@ -5,6 +5,7 @@ import type { CommandInvocation } from '../../cli/invocation.ts';
 import { findRevisionAtTime } from '../../kv/revision-at-time.ts';
 import { CommandError, ExitCode } from '../../process/exit.ts';
 import type { HistoryFlags } from './flags.ts';
+import { OperationError } from '../../../base/operation-error.ts';
 
 export interface HistoryStart {
   readonly revision: number;
@@ -26,7 +27,7 @@ export async function findHistoryStart(inv: CommandInvocation<HistoryFlags>, key
   try {
     return { revision: Math.max(revision, 1 + (await findRevisionAtTime(inv, inv.flags.string('since'), false))) };
   } catch (error) {
-    if (!(error instanceof CommandError)) throw error;
+    if (!(error instanceof OperationError)) throw error;
   }
   // The time may precede the oldest revision, or a proxy may be in between.
   const sinceMs = parseSince(inv);
