@@ -118,7 +118,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     const local = new Date(second * 1000 - new Date().getTimezoneOffset() * 60_000).toISOString();
     await page.getByRole('dialog').getByLabel('Time').fill(local.slice(0, 19).replace(/:00$/, ''));
     await press('Preview');
-    await page.getByText(kind === 'etcd' ? 'Enter a revision instead' : `to revision ${newest - 1}.`).waitFor();
+    await page.getByText(kind === 'etcd' ? 'Give a revision instead' : `to revision ${newest - 1}.`).waitFor();
     await page.getByLabel('or revision').fill(String(revision));
     await press('Preview');
     await page.getByText('1 to create, 1 to change, 1 to delete').waitFor();
