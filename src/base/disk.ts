@@ -74,6 +74,12 @@ export interface DiskFile {
   hasHoles?(): boolean;
   /** Writes all of `bytes` at `position`. Not durable until a sync. */
   write(bytes: Uint8Array, position: number): void;
+  /**
+   * From now on, syncs the file in small pieces as it is written, if it is on a local disk, so that flushing a large
+   * file does not stall other users of that disk. `write` may then wait for the device, so this is not for a member's
+   * event loop. A final call of `sync` is still needed; it fails if any earlier sync did.
+   */
+  syncAsWritten?(): void;
   truncate(bytes: number): void;
   /** Reserves disk space and grows the file with zeros up to `bytes`. */
   allocate(bytes: number): void;

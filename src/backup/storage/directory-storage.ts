@@ -122,6 +122,7 @@ export class DirectoryStorage implements BackupStorage {
   async stage(name: string): Promise<StagedFile> {
     const path = join(this.#dir, name);
     const file = this.#disk.open(path + partialFileSuffix, { write: true, create: true, exclusive: true });
+    file.syncAsWritten?.();
     return {
       file,
       keep: async () => {

@@ -3,6 +3,7 @@
  * renamed. A standard stream is written directly, and gets no messages for the rest of the command.
  */
 import { closeSync, fchmodSync, fstatSync, fsyncSync, lstatSync, openSync, rmSync, statSync, writeSync } from 'node:fs';
+import { IncrementalSync } from '../../host/disk/incremental-sync.ts';
 import { renamePath } from '../../host/platform/file-system.ts';
 import { findStandardStreams, resolveAtomicWriteTarget } from './atomic-write-target.ts';
 import { pauseForFullPipe, reserveStreamsForData } from './output.ts';
@@ -18,6 +19,7 @@ export class AtomicFileWriter {
   readonly #fd: number;
   readonly #ino: bigint;
   readonly #isStream: boolean;
+  readonly #incrementalSync: IncrementalSync | undefined;
   #open = true;
 
   /** @throws the system's error */
@@ -36,6 +38,7 @@ export class AtomicFileWriter {
     this.#fd = stream ?? openSync(this.path, this.#name === undefined ? 'w' : 'wx', 0o600);
     this.#ino = fstatSync(this.#fd, { bigint: true }).ino;
     if (this.#isStream) restrictToOwner(this.#fd);
+    this.#incrementalSync = IncrementalSync.begin(this.#fd);
   }
 
   /** @throws the system's error */
@@ -47,6 +50,7 @@ export class AtomicFileWriter {
         if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') throw error;
         pauseForFullPipe();
       }
+    this.#incrementalSync?.noteWritten(bytes.length);
   }
 
   /**
@@ -55,6 +59,7 @@ export class AtomicFileWriter {
    * @throws the system's error if a file operation fails
    */
   finish(): void {
+    this.#incrementalSync?.wait();
     if (fstatSync(this.#fd).isFile()) fsyncSync(this.#fd);
     if (this.#name === undefined) return this.#close();
     if (!this.#isOurs(this.path)) throw new ConcurrentFileWriteError();
@@ -86,6 +91,7 @@ export class AtomicFileWriter {
   }
 
   #close(): void {
+    if (this.#open) this.#incrementalSync?.close();
     if (this.#open && !this.#isStream) closeSync(this.#fd);
     this.#open = false;
   }

@@ -10,11 +10,13 @@ import {
   type FileOpenOptions,
 } from '../../base/disk.ts';
 import { permissionBits, removePath, renamePath, syncDirectory, unlinkFile } from '../platform/file-system.ts';
+import { threadsShareFiles } from '../platform/runtime.ts';
 import type { DiskThreadFile } from './disk-job.ts';
 import { PooledDiskThread } from './disk-pool.ts';
 import { inlineSyncMsDefault, SharedDiskThread } from './disk-thread.ts';
 import { tryLockFile, UnsupportedPlatformError } from './file-lock.ts';
 import type { FileOwner } from './file-owner.ts';
+import { IncrementalSync } from './incremental-sync.ts';
 import { makeDirectory } from './make-directory.ts';
 import { openUncached, UncachedReadAhead } from './uncached-io.ts';
 
@@ -124,8 +126,7 @@ export class RealDisk implements Disk {
         if (this.#threads.get(name) === started) this.#threads.delete(name);
       };
       const common = { name, skipSyncs: this.#skipSyncs, onEnd };
-      // Threads in Deno cannot share open files.
-      const isShared = urgent && process.versions['deno'] === undefined;
+      const isShared = urgent && threadsShareFiles;
       const started = isShared
         ? new SharedDiskThread({ ...common, quickSyncMs: this.#quickSyncMs })
         : new PooledDiskThread(common);
@@ -147,6 +148,8 @@ class RealFile implements DiskThreadFile {
   readonly #skipSyncs: boolean;
   /** The descriptor for direct I/O; null if the system does not support direct I/O. */
   #uncachedFd: number | null | undefined;
+  /** Set by `syncAsWritten`; null if the file is not synced that way. */
+  #incrementalSync: IncrementalSync | null | undefined;
   #users = 0;
   #closed = false;
 
@@ -210,6 +213,13 @@ class RealFile implements DiskThreadFile {
     } catch (error) {
       throw diskError('write', this.path, error);
     }
+    const sync = this.#incrementalSync;
+    if (sync) withDiskError('sync', this.path, () => sync.noteWritten(bytes.length));
+  }
+
+  syncAsWritten(): void {
+    if (this.#incrementalSync === undefined && !this.#skipSyncs)
+      this.#incrementalSync = IncrementalSync.begin(this.#open()) ?? null;
   }
 
   truncate(bytes: number): void {
@@ -224,7 +234,10 @@ class RealFile implements DiskThreadFile {
 
   sync(): void {
     if (this.#skipSyncs) return;
-    withDiskError('sync', this.path, () => fs.fdatasyncSync(this.#open()));
+    withDiskError('sync', this.path, () => {
+      this.#incrementalSync?.wait();
+      fs.fdatasyncSync(this.#open());
+    });
   }
 
   lock(): boolean {
@@ -256,6 +269,7 @@ class RealFile implements DiskThreadFile {
   }
 
   #closeFds(): void {
+    this.#incrementalSync?.close();
     if (typeof this.#uncachedFd === 'number') fs.closeSync(this.#uncachedFd);
     fs.closeSync(this.fd);
   }

@@ -19,6 +19,9 @@ export const runtimeName: string = isCompiled ? `bun${process.versions['bun']}` 
 /** Follows the release in `--version`. Empty under Node, whose output scripts may already parse. */
 export const runtimeVersionSuffix: string = isCompiled ? `, compiled with Bun ${process.versions['bun']}` : '';
 
+/** Whether a worker thread can use a file descriptor that another thread has opened. Deno's cannot. */
+export const threadsShareFiles: boolean = process.versions['deno'] === undefined;
+
 /** Bun's inspector lacks the sampling heap profiler. */
 export const hasHeapProfiler: boolean = !isBun;
 

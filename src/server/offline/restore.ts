@@ -53,6 +53,7 @@ import { badArgsExitCode, withOfflineToolErrors, OfflineToolError } from './erro
 import { createIncompleteDataDir, checkNewDataDir, type IncompleteDataDir } from './new-data-dir.ts';
 import { readSnapshotFileLayout, verifySnapshotDigest } from './snapshot-file.ts';
 import { openReadOnlyStore } from './store.ts';
+import { withIncrementalSyncs } from './syncing-disk.ts';
 import type { OfflineToolContext } from './tool-context.ts';
 import { writeStoreAsBoltFile } from './write-bolt.ts';
 
@@ -312,7 +313,8 @@ async function buildStore(
   founding: BootstrapState,
   { bumpRevision: bump, content: changed }: SnapshotRestoreOptions,
 ): Promise<Pick<SnapshotRestoreResult, 'rows' | 'sizeBytes' | 'revision' | 'alarms'>> {
-  const { disk, clock, storageLog } = tool;
+  const { clock, storageLog } = tool;
+  const disk = withIncrementalSyncs(tool.disk);
   // Read the source first, so that an invalid one is found before anything is written.
   const snapshot = source.open();
   const content = changed?.(snapshot) ?? snapshot;

@@ -32,6 +32,7 @@ export async function writeStoreAsBoltFile(
   });
   const file = disk.open(temporary, { write: true, create: true, truncate: true, mode: 0o600 });
   try {
+    file.syncAsWritten?.();
     const totalBytes = await snapshot.totalBytes();
     let at = 0;
     for (let chunk = await snapshot.next(); chunk !== undefined; chunk = await snapshot.next()) {

@@ -2,10 +2,11 @@
  * Writes a store that is being built, on the calling thread. Segments are synced late, after the kernel has already
  * written most of their data back.
  */
-import { commitBatchBytesMax } from './log-committer.ts';
 import type { LogSegmentFile } from './log-file.ts';
 import type { StoreComponents } from './store-components.ts';
 
+/** Rows are written in batches of this size, so that a file that is synced as it is written gets a steady flow. */
+const batchBytes = 1024 * 1024;
 /** This many of the newest finished segments stay unsynced, so that the kernel can write them in the background. */
 const unsyncedSegmentsMax = 4;
 
@@ -19,7 +20,7 @@ export class StoreBuildWriter {
   }
 
   maybeFlush(): void {
-    if (this.#parts.commits.bytesSince >= commitBatchBytesMax) this.#flush();
+    if (this.#parts.commits.bytesSince >= batchBytes) this.#flush();
   }
 
   #flush(): void {
