@@ -6,10 +6,10 @@ import { RangeRowCollector } from '../../store/range-row-collector.ts';
 import type { Backend, KeyRange, VersionCursor } from '../../store/backend.ts';
 import { acquireVersionList, releaseVersionList, versionBatchMax } from '../../store/version-list.ts';
 import type { RangeCountCache } from './count-cache.ts';
-import { readKeyRow } from './key-row.ts';
+import { readKeyRow, skipUnwantedRow } from './key-row.ts';
 import { readRowKey } from './key-value.ts';
 import { CursorRowReader, type RowSizeTotals } from './row-reader.ts';
-import { type RowSelector, rowPageLimits } from './types.ts';
+import { type IndexedRowTest, type RowSelector, rowPageLimits } from './types.ts';
 
 export interface RangeScanOptions {
   readonly backend: Backend;
@@ -24,10 +24,11 @@ export interface RangeScanOptions {
   /** Maximum number of rows; 0 for no limit. */
   readonly limit: number;
   readonly countOnly: boolean;
-  /** See `RangeQuery` for these three. */
+  /** See `RangeQuery` for these four. */
   readonly keysOnly?: boolean | undefined;
   readonly bytesMax?: number | undefined;
   readonly select?: RowSelector | undefined;
+  readonly isUnwanted?: IndexedRowTest | undefined;
   /** Whether rows go into `encoded`, ready to be sent, instead of `kvs`. */
   readonly gather: boolean;
   /**
@@ -64,7 +65,9 @@ export class RangeScan {
   constructor(options: RangeScanOptions) {
     this.#options = options;
     this.encoded = options.gather ? new RangeRowCollector() : undefined;
-    this.#selection = options.select?.((from) => readRowPages(options, from));
+    this.#selection = options.select?.(({ from = options.key, isUnwanted } = {}) =>
+      readRowPages({ ...options, key: from, isUnwanted }),
+    );
   }
 
   get isSelected(): boolean {
@@ -224,13 +227,15 @@ export class RangeScan {
   }
 }
 
-function readRow({ backend, keysOnly }: RangeScanOptions, cursor: VersionCursor): Uint8Array {
+function readRow({ backend, keysOnly, isUnwanted }: RangeScanOptions, cursor: VersionCursor): Uint8Array {
+  const skipped = isUnwanted === undefined ? undefined : skipUnwantedRow(cursor, isUnwanted);
+  if (skipped !== undefined) return skipped;
   return keysOnly === true ? readKeyRow(backend, cursor.key, cursor.version) : backend.read(cursor.version);
 }
 
-function* readRowPages(options: RangeScanOptions, from = options.key): Generator<Uint8Array[]> {
-  const { backend, end, rev } = options;
-  const cursor = backend.cursor({ key: from, end }, rev, { pauses: true });
+function* readRowPages(options: RangeScanOptions): Generator<Uint8Array[]> {
+  const { backend, key, end, rev } = options;
+  const cursor = backend.cursor({ key, end }, rev, { pauses: true });
   let hasRow = true;
   while (hasRow || cursor.isPaused === true) {
     const page: Uint8Array[] = [];

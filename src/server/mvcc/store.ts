@@ -476,6 +476,7 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
       keysOnly: query.keysOnly,
       bytesMax: query.bytesMax,
       select: query.select,
+      isUnwanted: query.isUnwanted,
       gather: query.gather === true,
       gatherBytesMax,
       total: limit > 0 && this.#isNewest(rev, current) ? backend.countLatest({ key, end }) : undefined,

@@ -24,13 +24,23 @@ export interface RangeQuery extends KeyRange {
   readonly bytesMax?: number;
   /** Chooses and orders the rows of the result, so that the others need not be kept. Not used for a single key. */
   readonly select?: RowSelector | undefined;
+  /** Rows for which this returns true are not read. They are returned with only the key and the index's fields. */
+  readonly isUnwanted?: IndexedRowTest | undefined;
 }
+
+/** Judges a row by the fields that the index has. `version` and `createRevision` are 0 if it lacks them. */
+export type IndexedRowTest = (row: KeyVersionInfo) => boolean;
 
 /** A page of a `RowPageSource` ends when it reaches either size. */
 export const rowPageLimits = { limit: 64, bytesMax: 256 * 1024 } as const;
 
-/** Reads a range in key order, from its start or from a key, always at the same revision. A page may be empty. */
-export type RowPageSource = (from?: Uint8Array) => Iterable<readonly Uint8Array[]>;
+/**
+ * Reads a range in key order, from its start or from a key, always at the same revision. A page may be empty, and is
+ * read only when it is requested.
+ */
+export type RowPageSource = (
+  options?: Pick<RangeQuery, 'isUnwanted'> & { readonly from?: Uint8Array },
+) => Iterable<readonly Uint8Array[]>;
 
 export type SelectedRows = Pick<RangeResult, 'kvs' | 'count'>;
 

@@ -200,9 +200,9 @@ function* selectRows(
   budget: TimeSliceBudget,
 ): PausableSteps<RangeResult> {
   let rev = 0;
-  const selection = select(function* (key = query.key) {
-    for (;;) {
-      const page = view.range({ ...query, key, select: undefined, ...rowPageLimits });
+  const selection = select(function* ({ from = query.key, isUnwanted } = {}) {
+    for (let key = from; ;) {
+      const page = view.range({ ...query, key, isUnwanted, select: undefined, ...rowPageLimits });
       rev = page.rev;
       yield page.kvs;
       const last = page.kvs.at(-1);

@@ -3,14 +3,14 @@
  *
  * One scan keeps the best rows seen so far, which are the result unless some of them tie. etcd's sort is not stable, so
  * the order of ties depends on all other rows. In that case the sort keys of all rows are sorted, without the rows, and
- * the first rows are read again.
+ * the first rows are read again. A value is not read at all if the index shows that its row cannot be among the best.
  */
 import { bytesToLatin1, compareBytes, copyBytes, equalBytes, latin1ToBytes } from '../../base/bytes.ts';
 import { crc32c } from '../../base/crc32c.ts';
 import { pdqsortIncrementally } from '../../base/pdqsort.ts';
 import type { PausableSteps } from '../../base/slicing/time-slices.ts';
 import { readRowKey } from '../mvcc/key-value.ts';
-import type { RowPageSource, SelectedRows } from '../mvcc/types.ts';
+import type { KeyVersionInfo, RowPageSource, SelectedRows } from '../mvcc/types.ts';
 
 /** A range of at most this many bytes is sorted as a whole. */
 const smallRangeBytesMax = 64 * 1024;
@@ -26,6 +26,11 @@ export interface RowOrder {
   /** Returns undefined for a row that is filtered out. `position` increases with the row's key. */
   readonly sortKey: (kv: Uint8Array, position: number) => SortKey | undefined;
   readonly isDescending: boolean;
+  /**
+   * Whether the index's fields show that a row is filtered out, or does not precede `bound`. `sortKey` must then be
+   * correct for a row that has only those fields.
+   */
+  readonly isExcluded?: (row: KeyVersionInfo, bound: SortKey | undefined) => boolean;
 }
 
 interface Candidate {
@@ -33,12 +38,12 @@ interface Candidate {
   readonly by: SortKey;
 }
 
-export function precedes({ isDescending }: RowOrder, a: SortKey, b: SortKey): boolean {
+export function precedes({ isDescending }: Pick<RowOrder, 'isDescending'>, a: SortKey, b: SortKey): boolean {
   const difference = typeof a === 'number' ? a - (b as number) : compareBytes(a, b as Uint8Array);
   return isDescending ? difference > 0 : difference < 0;
 }
 
-/** Returns the first `limit` rows in etcd's order, and one further row if there are more. */
+/** Returns the first `limit` rows in etcd's order, and one further row if there are more. `limit` may be Infinity. */
 export function* selectFirstRows(
   readPages: RowPageSource,
   order: RowOrder,
@@ -51,10 +56,10 @@ export function* selectFirstRows(
   }
   /** Once rows have been dropped, the sort key that a row must precede to be kept. */
   let bound: SortKey | undefined;
-  let table: SortKeyTable | undefined = new SortKeyTable();
+  let table: SortKeyTable | undefined = limit === Infinity ? undefined : new SortKeyTable();
   let count = 0;
   let bytes = 0;
-  for (const page of readPages()) {
+  for (const page of readPages({ isUnwanted: (row) => order.isExcluded?.(row, bound) === true })) {
     if (count > 0 || page.length === 0) yield;
     const keys = page.map((kv) => {
       const by = order.sortKey(kv, count++);
@@ -95,7 +100,9 @@ export function* selectLastRows(readPages: RowPageSource, limit: number): Pausab
 function* scanSortKeys(readPages: RowPageSource, order: RowOrder): PausableSteps<SortKeyTable> {
   const table = new SortKeyTable();
   let position = 0;
-  for (const page of readPages()) {
+  // No row precedes this bound, so rows are read only for their sort keys.
+  const bound = order.isDescending ? Infinity : -Infinity;
+  for (const page of readPages({ isUnwanted: (row) => order.isExcluded?.(row, bound) === true })) {
     table.addPage(
       page,
       page.map((kv) => order.sortKey(kv, position++)),
@@ -152,7 +159,7 @@ class SortKeyTable {
     for (const { key, start, end } of this.#pages) {
       if (!wanted.subarray(start, end).includes(1)) continue;
       let position = start;
-      for (const page of readPages(latin1ToBytes(key))) {
+      for (const page of readPages({ from: latin1ToBytes(key) })) {
         for (const kv of page) {
           if (wanted[position] === 1) rows.set(position, kv);
           position++;

@@ -40,15 +40,15 @@ export function toRangeQuery(r: RangeRequest): RangeQuery {
     limit: everything || r.limit <= 0 ? 0 : r.limit + 1,
     countOnly: r.countOnly,
     keysOnly: r.keysOnly && r.sortTarget !== RangeRequest_SortTarget.VALUE,
-    select: everything && r.limit > 0 && !r.countOnly ? toRowSelector(r) : undefined,
+    select: (hasFilter(r) || (sorted && r.limit > 0)) && !r.countOnly ? toRowSelector(r) : undefined,
   };
 }
 
-/** Only for a request that is filtered, or not in ascending key order. */
+/** Only for a request that is filtered, or has a limit and is not in ascending key order. */
 function toRowSelector(r: RangeRequest): RowSelector {
   return r.sortTarget === RangeRequest_SortTarget.KEY && !hasFilter(r)
     ? (pages) => selectLastRows(pages, r.limit)
-    : (pages) => selectFirstRows(pages, toRowOrder(r), r.limit);
+    : (pages) => selectFirstRows(pages, toRowOrder(r), r.limit > 0 ? r.limit : Infinity);
 }
 
 /** Filters, sorts and limits the rows. Decodes them only if a filter or the order needs that. */
@@ -104,34 +104,55 @@ function hasFilter(r: RangeRequest): boolean {
   return r.minModRevision !== 0 || r.maxModRevision !== 0 || r.minCreateRevision !== 0 || r.maxCreateRevision !== 0;
 }
 
-function passesFilter(r: RangeRequest, { modRevision, createRevision }: RowCounters): boolean {
+function passesModFilter(r: RangeRequest, { modRevision }: RowCounters): boolean {
   return (
     (r.maxModRevision === 0 || modRevision <= r.maxModRevision) &&
-    (r.minModRevision === 0 || modRevision >= r.minModRevision) &&
-    (r.maxCreateRevision === 0 || createRevision <= r.maxCreateRevision) &&
-    (r.minCreateRevision === 0 || createRevision >= r.minCreateRevision)
+    (r.minModRevision === 0 || modRevision >= r.minModRevision)
   );
+}
+
+function passesFilter(r: RangeRequest, row: RowCounters): boolean {
+  return (
+    passesModFilter(r, row) &&
+    (r.maxCreateRevision === 0 || row.createRevision <= r.maxCreateRevision) &&
+    (r.minCreateRevision === 0 || row.createRevision >= r.minCreateRevision)
+  );
+}
+
+/** The field by which the rows are sorted; undefined if that is the key or the value. */
+function findSortCounter(r: RangeRequest, row: RowCounters): number | undefined {
+  switch (r.sortTarget) {
+    case RangeRequest_SortTarget.VERSION:
+      return row.version;
+    case RangeRequest_SortTarget.CREATE:
+      return row.createRevision;
+    case RangeRequest_SortTarget.MOD:
+      return row.modRevision;
+    default:
+      return undefined;
+  }
 }
 
 /** If no sort order is given, it is ascending. */
 function toRowOrder(r: RangeRequest): RowOrder {
+  const direction = { isDescending: r.sortOrder === RangeRequest_SortOrder.DESCEND };
   const sortKey = (kv: Uint8Array, position: number): SortKey | undefined => {
     const row = decodeRowCounters(kv);
     if (!passesFilter(r, row)) return undefined;
-    switch (r.sortTarget) {
-      case RangeRequest_SortTarget.KEY:
-        return position;
-      case RangeRequest_SortTarget.VERSION:
-        return row.version;
-      case RangeRequest_SortTarget.CREATE:
-        return row.createRevision;
-      case RangeRequest_SortTarget.MOD:
-        return row.modRevision;
-      default:
-        return decodeRowFields(kv).value;
-    }
+    if (r.sortTarget === RangeRequest_SortTarget.KEY) return position;
+    return findSortCounter(r, row) ?? decodeRowFields(kv).value;
   };
-  return { sortKey, isDescending: r.sortOrder === RangeRequest_SortOrder.DESCEND };
+  const needsOnlyModRevision =
+    r.sortTarget === RangeRequest_SortTarget.MOD && r.minCreateRevision === 0 && r.maxCreateRevision === 0;
+  const isExcluded = (row: RowCounters, bound: SortKey | undefined): boolean => {
+    if (!passesModFilter(r, row)) return true;
+    // The index has only the mod revision of this row.
+    if (row.version === 0 && !needsOnlyModRevision) return false;
+    if (!passesFilter(r, row)) return true;
+    const by = findSortCounter(r, row);
+    return by !== undefined && bound !== undefined && !precedes(direction, by, bound);
+  };
+  return { ...direction, sortKey, isExcluded };
 }
 
 /** Rows that compare equal end up in the same order as with etcd's sort. */

@@ -91,3 +91,79 @@ it('a sorted read in a transaction does not count the rest of its range for each
   expect(TxnResponse.decode(body).responses[0]?.responseRange).toMatchObject({ count: pages, more: true });
   expect(cursor).toHaveBeenCalledTimes(pages + 1);
 });
+
+describe('a range that filters or sorts by revision', () => {
+  const h = new Harness();
+  const keys = 600;
+  for (let n = 0; n < 1.5 * keys;)
+    h.txn((txn) => {
+      for (let i = 0; i < 3; i++, n++) txn.put(bytes(`k${(n * 37) % keys}`), bytes(String(n % 7).padEnd(500)), 0n);
+    });
+  const newest = h.store.currentRev;
+  // Like the real index, and unlike the model, report all counters of a key's newest version.
+  const [openCursor, readRow] = [h.backend.cursor.bind(h.backend), h.backend.read.bind(h.backend)];
+  h.backend.cursor = (...args) => {
+    const cursor = openCursor(...args);
+    const get = () => {
+      if (h.backend.latest(cursor.key)?.main !== cursor.version.main) return cursor.version;
+      const { version, createRevision } = KeyValue.decode(readRow(cursor.version));
+      return { ...cursor.version, version, createRevision };
+    };
+    return Object.create(cursor, { version: { get } });
+  };
+  const toRequest = (fields: object) =>
+    RangeRequest.decode(RangeRequest.encode({ key: bytes('k'), rangeEnd: bytes('l'), ...fields }));
+  const routes = {
+    alone(request: RangeRequest) {
+      const response = buildRangeResponse(request, h.store.range(toRangeQuery(request)));
+      return { ...response, kvs: response.kvs.map((kv) => KeyValue.decode(kv)) };
+    },
+    'in a transaction'(request: RangeRequest) {
+      const txn = TxnRequest.decode(TxnRequest.encode({ success: [{ requestRange: request }] }));
+      const { kvs, more, count } = TxnResponse.decode(executeReadTxn(h.store, txn, scope).body).responses[0]!
+        .responseRange!;
+      return { kvs, more, count };
+    },
+  };
+  const summarize = ({ kvs, ...rest }: { kvs: readonly KeyValue[] }) => ({
+    ...rest,
+    kvs: kvs.map((kv) => `${bytesToLatin1(kv.key)} ${kv.createRevision}/${kv.modRevision} ${kv.value.length}`).join(),
+  });
+
+  describe.each(Object.entries(routes))('%s', (_route, read) => {
+    it.each([
+      { minModRevision: newest - 1 },
+      { minCreateRevision: 100, maxCreateRevision: 101 },
+      { minModRevision: 249, revision: 250 },
+      { minModRevision: newest - 1, sortTarget: Target.VALUE },
+    ])('reads only the values that it returns, with %j', (fields) => {
+      using reads = vi.spyOn(h.backend, 'read');
+      const { kvs, count } = read(toRequest(fields));
+      expect({ rows: kvs.length, reads: reads.mock.calls.length }).toEqual({ rows: 6, reads: 6 });
+      expect(count).toBe(keys);
+    });
+
+    it('stops reading values that cannot be among the newest rows', () => {
+      using reads = vi.spyOn(h.backend, 'read');
+      const { kvs } = read(toRequest({ sortTarget: Target.MOD, sortOrder: Order.DESCEND, limit: 1 }));
+      expect(kvs).toMatchObject([{ modRevision: newest, value: { length: 500 } }]);
+      expect(reads.mock.calls.length).toBeLessThan(keys / 2);
+    });
+
+    it.each(Object.entries(Target))('returns what filtering all rows returns, sorted by %s', (_name, sortTarget) => {
+      const filters = [
+        { minModRevision: 120 },
+        { maxModRevision: 230, minCreateRevision: 20 },
+        { maxCreateRevision: 90 },
+      ];
+      for (const filter of filters)
+        for (const more of [{}, { revision: 250, limit: 5 }])
+          for (const sortOrder of [Order.NONE, Order.DESCEND]) {
+            const request = toRequest({ ...filter, ...more, sortTarget, sortOrder });
+            const whole = buildRangeResponse(request, h.range(everything, { rev: request.revision }));
+            const expected = { ...whole, kvs: whole.kvs.map((kv) => KeyValue.decode(kv)) };
+            expect(summarize(read(request))).toEqual(summarize(expected));
+          }
+    });
+  });
+});
