@@ -1,9 +1,11 @@
+import { parseWebUrl } from './text/web-url.ts';
+
 /**
  * Whether a text is an origin as browsers send it: `https://HOST[:PORT]` or `http://…`. A final `/`
  * is accepted.
  */
 export function isHttpOrigin(text: string): boolean {
-  if (!URL.canParse(text)) return false;
-  const url = new URL(text);
+  const url = parseWebUrl(text);
+  if (url === undefined) return false;
   return /^https?:$/.test(url.protocol) && [url.origin, `${url.origin}/`].includes(url.href) && !/[?#]/.test(text);
 }

@@ -1,5 +1,6 @@
 /** Splits a URL by the rules of Go's `url.Parse`, with its error texts. */
 import { quote } from './quote.ts';
+import { parseWebUrl } from './web-url.ts';
 
 export interface GoUrl {
   /** In lower case; empty if there is none. */
@@ -73,4 +74,5 @@ export function decodeEscapes(text: string, escapes = /(%[0-9a-f]{2})+/gi): stri
 }
 
 /** Whether the text is an IPv6 address without a zone. */
-export const isIpv6Address = (text: string): boolean => /^[\da-f:.]+$/i.test(text) && URL.canParse(`http://[${text}]`);
+export const isIpv6Address = (text: string): boolean =>
+  /^[\da-f:.]+$/i.test(text) && parseWebUrl(`http://[${text}]`) !== undefined;

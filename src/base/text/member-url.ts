@@ -4,6 +4,7 @@
  */
 import { decodeEscapes, parseGoUrl, isIpv6Address } from './go-url.ts';
 import { quote } from './quote.ts';
+import { parseWebUrl } from './web-url.ts';
 
 export const portMax = 65_535;
 
@@ -37,9 +38,9 @@ export const describeInvalidPort = (port: number): string => `the port ${port} i
  * member lists may have, such as a final slash or `127.1`.
  */
 function parseAsWebUrl(text: string): MemberAddress | undefined {
-  if (!URL.canParse(text)) return undefined;
-  const { protocol, hostname, port } = new URL(text);
-  if (hostname === '') return undefined;
+  const url = parseWebUrl(text);
+  if (url === undefined || url.hostname === '') return undefined;
+  const { protocol, hostname, port } = url;
   const isSecure = protocol === 'https:';
   return { kind: 'tcp', isSecure, host: hostname.replace(/^\[|\]$/g, ''), port: toPort(port, isSecure) };
 }

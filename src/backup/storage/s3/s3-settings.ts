@@ -9,6 +9,7 @@ import { chooseCredentialSource } from './s3-credentials.ts';
 import type { S3HttpRoute } from './s3-http.ts';
 import { type AwsEnvironment, type AwsProfile, readAwsProfile } from './s3-profile.ts';
 import { loadTrustedCaCertificates, httpProxyForUrl } from './s3-route.ts';
+import { parseWebUrl } from '../../../base/text/web-url.ts';
 
 export interface S3Settings extends S3HttpRoute {
   /** URL of the bucket, without a slash at its end. */
@@ -101,7 +102,7 @@ const addressingStyle = (bucket: string, profile: AwsProfile): string =>
   hostName.test(bucket) ? (profile.settings.get('s3.addressing_style') ?? 'auto').toLowerCase() : 'path';
 
 function parseEndpoint(service: string, endpoint: string): URL {
-  const url = URL.canParse(endpoint) ? new URL(endpoint) : undefined;
+  const url = parseWebUrl(endpoint);
   if (
     url === undefined ||
     !/^https?:$/.test(url.protocol) ||

@@ -8,6 +8,7 @@ import {
   findUndialableUrls,
   parseMemberUrl,
 } from '../../../../src/base/text/member-url.ts';
+import { parseWebUrl } from '../../../../src/base/text/web-url.ts';
 
 const tcp = (host: string, port: number, isSecure = false) => ({ kind: 'tcp', host, port, isSecure });
 
@@ -76,10 +77,16 @@ it('no text makes the parser throw, and every URL that the WHATWG parser reads k
   const check = (url: string): void => {
     findMemberUrlRefusal(url);
     findUndialableUrls([url]);
-    const host = URL.canParse(url) ? new URL(url).hostname.replace(/^\[|\]$/g, '') : '';
+    const host = parseWebUrl(url)?.hostname.replace(/^\[|\]$/g, '') ?? '';
     expect(parseMemberUrl(url)).toMatchObject(host === '' ? { kind: expect.any(String) } : { kind: 'tcp', host });
   };
   fc.assert(fc.property(urls, check), { seed: 155, numRuns: 3000 });
+});
+
+it('parseMemberUrl converts an international name also after it has been optimized', () => {
+  const hosts = new Set<unknown>();
+  for (let i = 0; i < 20_000; i++) hosts.add(Reflect.get(parseMemberUrl('http://ü'), 'host'));
+  expect([...hosts]).toEqual(['xn--tda']);
 });
 
 it('areSameMemberUrls ignores the order and the case of the scheme, and nothing else', () => {
