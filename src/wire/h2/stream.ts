@@ -420,12 +420,11 @@ export class Http2Stream implements CallTransport, IncomingBody, ThrottledStream
   }
 
   abortMidMessage({ code }: Status): void {
-    // Reset the stream. For Unavailable, use REFUSED_STREAM, which clients report as Unavailable and retry.
-    if (!this.localClosed)
-      this.connection.resetStream(
-        this,
-        code === Code.Unavailable ? Http2ErrorCode.refusedStream : Http2ErrorCode.internalError,
-      );
+    if (this.localClosed) return;
+    // Clients report REFUSED_STREAM as Unavailable, and retry. They report CANCEL after their deadline as that deadline.
+    if (code === Code.Unavailable) this.connection.resetStream(this, Http2ErrorCode.refusedStream);
+    else if (code === Code.DeadlineExceeded) this.connection.resetStream(this, Http2ErrorCode.cancel);
+    else this.connection.resetStream(this, Http2ErrorCode.internalError);
   }
 
   #enqueuePrefix(bytes: number, compressed: boolean): void {

@@ -95,15 +95,20 @@ describe.each(channels)('%s channel', (kind) => {
   );
 
   it('fails a call that is aborted mid-response, and stays usable', async () => {
+    const listHeld = () =>
+      server.seen.calls.map((call) => bytesToLatin1(call.request.key)).filter((key) => key.startsWith('held:'));
     for (const n of [20_000, 3_000_000]) {
       expect((await failure(channel.unary(KV.range, range(`broken:${n}`)))).code).not.toBe(0);
       expect((await failure(channel.unary(KV.range, range(`replaced:${n}`)))).code, 'clients ask again').toBe(14);
       expect((await failure(channel.unary(KV.range, range(`held:${n}`), { timeoutMs: 200 }))).code).toBe(4);
       const abort = new AbortController();
-      setTimeout(() => abort.abort(), 50);
-      expect((await failure(channel.unary(KV.range, range(`held:${n}`), { signal: abort.signal }))).code).toBe(1);
+      const aborted = failure(channel.unary(KV.range, range(`held:${n + 1}`), { signal: abort.signal }));
+      await until(() => listHeld().includes(`held:${n + 1}`));
+      abort.abort();
+      expect((await aborted).code).toBe(1);
     }
-    await until(() => server.seen.cancels.length === 4);
+    // On a busy machine, a call may time out before it is sent.
+    await expect.poll(() => server.seen.cancels.length - listHeld().length).toBe(0);
     expect((await channel.unary(KV.range, range('abc'))).count).toBe(3);
   });
 

@@ -140,6 +140,14 @@ describe('HTTP/2 server connection', () => {
     expect(dataBytes(socket.take(), 5)).toBeGreaterThan(100_000);
   });
 
+  it('resets a stream with CANCEL, which clients report as their deadline, when that passes mid-response', async () => {
+    const fields = grpcFields(KV.range.path, [['grpc-timeout', '1S']]);
+    send(headers(1, END_HEADERS, fields), frame(DATA, END_STREAM, 1, ask('held:20000')));
+    clock.advance(2000);
+    await nextTurn();
+    expect(reset(socket.take(), 1)).toBe(8);
+  });
+
   it('sends WINDOW_UPDATE frames as it reads a large request', () => {
     const put = grpcFields(KV.put.path);
     send(headers(1, END_HEADERS, put), frame(DATA, 0, 1, message(Buffer.alloc(100)).subarray(0, 105)));
