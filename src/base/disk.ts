@@ -70,6 +70,11 @@ export interface DiskFile {
    * file must not change during the scan.
    */
   onePass?<T>(pass: (read: DiskFile['read']) => T): T;
+  /**
+   * Computes the SHA-256 of the first `bytes` on another thread. Resolves with undefined if that fails for any reason;
+   * the caller then reads the file itself.
+   */
+  hashInBackground?(bytes: number): Promise<Uint8Array | undefined>;
   /** Whether the file is sparse. Holes read as zeros. */
   hasHoles?(): boolean;
   /** Writes all of `bytes` at `position`. Not durable until a sync. */

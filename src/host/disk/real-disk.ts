@@ -16,6 +16,7 @@ import { PooledDiskThread } from './disk-pool.ts';
 import { inlineSyncMsDefault, SharedDiskThread } from './disk-thread.ts';
 import { tryLockFile, UnsupportedPlatformError } from './file-lock.ts';
 import type { FileOwner } from './file-owner.ts';
+import { hashFileOnThread } from './hash-thread.ts';
 import { IncrementalSync } from './incremental-sync.ts';
 import { makeDirectory } from './make-directory.ts';
 import { openUncached, UncachedReadAhead } from './uncached-io.ts';
@@ -198,6 +199,11 @@ class RealFile implements DiskThreadFile {
       if (fd !== undefined) fs.closeSync(fd);
       fd = undefined;
     }
+  }
+
+  hashInBackground(bytes: number): Promise<Uint8Array | undefined> {
+    this.retainFd();
+    return hashFileOnThread({ fd: this.fd, bytes }).finally(() => this.releaseFd());
   }
 
   hasHoles(): boolean {

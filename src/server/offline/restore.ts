@@ -51,7 +51,7 @@ import { Snapshotter } from '../snap/snapshotter.ts';
 import { WAL } from '../wal/wal.ts';
 import { badArgsExitCode, withOfflineToolErrors, OfflineToolError } from './errors.ts';
 import { createIncompleteDataDir, checkNewDataDir, type IncompleteDataDir } from './new-data-dir.ts';
-import { readSnapshotFileLayout, verifySnapshotDigest } from './snapshot-file.ts';
+import { canHashInBackground, readSnapshotFileLayout, verifySnapshotDigest } from './snapshot-file.ts';
 import { openReadOnlyStore } from './store.ts';
 import { withIncrementalSyncs } from './syncing-disk.ts';
 import type { OfflineToolContext } from './tool-context.ts';
@@ -138,8 +138,7 @@ export function restoreSnapshot(
       // Create the database files before verifying the snapshot, as etcdutl does. If verification fails, these files
       // remain, so another restore into the same directory is refused.
       createDatabaseLayout(disk, paths.snapDir);
-      await source.verify(options.skipHashCheck);
-      const built = await buildStore(tool, source, paths.backendDir, founding, options);
+      const built = await verifyAndBuildStore(tool, source, paths, founding, options);
       await writeRaftState(tool, paths, founding);
       // Write the bbolt file last, so that etcd cannot start on a half-restored directory. etcd ignores the
       // `incomplete` marker file, and is only stopped by `member/snap/db` not being a bbolt file yet.
@@ -247,6 +246,8 @@ async function resolveBootstrapState(
 interface Source {
   /** The approximate number of bytes to copy. */
   readonly bytes: number;
+  /** Whether `verify` can run while the content is copied. */
+  readonly verifiesInBackground: boolean;
   verify(skipHashCheck: boolean): Promise<void>;
   open(): StoreContent;
   close(): void;
@@ -262,6 +263,7 @@ async function openSource(tool: OfflineToolContext, path: string): Promise<Sourc
     const store = await openReadOnlyStore(tool, path);
     return {
       bytes: store.sizeBytes,
+      verifiesInBackground: false,
       async verify(skip) {
         if (!skip)
           throw new OfflineToolError(missingHash, { hint: `${path} is not a saved snapshot: it has no digest` });
@@ -273,15 +275,18 @@ async function openSource(tool: OfflineToolContext, path: string): Promise<Sourc
   const file = tool.disk.open(path, { write: false });
   try {
     const parts = readSnapshotFileLayout(file);
+    // A salvage reports what it skips at once, which must not precede the refusal of the whole file.
+    const inBackground = parts.digest !== undefined && tool.salvage === undefined && canHashInBackground(file, parts);
     return {
       bytes: parts.databaseBytes,
+      verifiesInBackground: inBackground,
       async verify(skip) {
         if (skip) return;
         if (parts.digest === undefined)
           throw new OfflineToolError(missingHash, {
             hint: `${path} is truncated, or is a copy of a database file rather than a saved snapshot`,
           });
-        await verifySnapshotDigest(tool, file, parts);
+        await verifySnapshotDigest(tool, file, parts, { inBackground });
       },
       open: () =>
         new BoltStore(new BoltReader(file, { bytes: parts.databaseBytes, onCorruption: tool.salvage?.leftOut })),
@@ -306,13 +311,44 @@ function decodeAlarmType(key: Uint8Array): AlarmType {
   }
 }
 
+type BuiltStore = Pick<SnapshotRestoreResult, 'rows' | 'sizeBytes' | 'revision' | 'alarms'>;
+
+/**
+ * Hashing takes about as long as copying, so both run at once where possible. The outcome is the same as if the digest
+ * were checked first: its error takes precedence over any other, and leaves no store behind.
+ */
+async function verifyAndBuildStore(
+  tool: OfflineToolContext,
+  source: Source,
+  { backendDir: dir, snapDir }: DataDirPaths,
+  founding: BootstrapState,
+  options: SnapshotRestoreOptions,
+): Promise<BuiltStore> {
+  const verified = source.verify(options.skipHashCheck);
+  if (!source.verifiesInBackground) await verified;
+  let isRefused = false;
+  const settled = verified.catch(() => void (isRefused = true));
+  try {
+    return await buildStore(tool, source, dir, founding, options, { verified, isRefused: () => isRefused });
+  } catch (error) {
+    await settled;
+    if (isRefused) {
+      tool.disk.removeTree(dir);
+      createDatabaseLayout(tool.disk, snapDir);
+    }
+    await verified;
+    throw error;
+  }
+}
+
 async function buildStore(
   tool: OfflineToolContext,
   source: Source,
   dir: string,
   founding: BootstrapState,
   { bumpRevision: bump, content: changed }: SnapshotRestoreOptions,
-): Promise<Pick<SnapshotRestoreResult, 'rows' | 'sizeBytes' | 'revision' | 'alarms'>> {
+  digestCheck: { readonly verified: Promise<void>; readonly isRefused: () => boolean },
+): Promise<BuiltStore> {
   const { clock, storageLog } = tool;
   const disk = withIncrementalSyncs(tool.disk);
   // Read the source first, so that an invalid one is found before anything is written.
@@ -321,44 +357,56 @@ async function buildStore(
   // Check whether the source member had found corrupt rows. The restored store is intact, so the `meta` key and the
   // alarm that record the corruption are not copied.
   const wasCorrupt = [...content.walk('meta')].some(([key]) => utf8Text(key) === corruptRowsMetaKey);
+  const alarms = new Set<AlarmType>();
+  const builder = buildBackend({ ...defaultBackendOptions, disk, clock, log: storageLog, dir });
+  try {
+    const { rows, last } = await importBolt(content, builder, {
+      cancelled: digestCheck.isRefused,
+      clock,
+      sliceMs: importSliceMs,
+      entry: (bucket, key, value) => {
+        const alarm = bucket === 'alarm' ? decodeAlarmType(key) : AlarmType.NONE;
+        const replaced =
+          replacedBuckets.includes(bucket) ||
+          (wasCorrupt && alarm === AlarmType.CORRUPT) ||
+          (bucket === 'meta' &&
+            (replacedMeta.includes(utf8Text(key)) || (bump > 0 && utf8Text(key) === 'scheduledCompactRev')));
+        if (!replaced && alarm !== AlarmType.NONE) alarms.add(alarm);
+        return replaced ? undefined : value;
+      },
+      progress: (bytes) => tool.progress?.({ what: 'copy', bytes, totalBytes: source.bytes }),
+    });
+    await digestCheck.verified;
+    warnOfReusedMemberId(tool, content, founding);
+    let revision = last?.main ?? 0;
+    if (bump > 0) {
+      revision += bump;
+      // Write an empty row to carry the bumped revision. Revision 1 needs none, since an empty store starts there.
+      if (revision > 1) builder.addRow({ main: revision, sub: 0, tombstone: false, value: new Uint8Array(0) });
+      builder.addEntry('meta', utf8Bytes('scheduledCompactRev'), encodeRevisionKey(revision, 0));
+      tool.log.info('bumped the revision and marked everything before it as compacted', {
+        'latest-revision': revision,
+      });
+    }
+    for (const m of founding.members)
+      builder.addEntry('members', utf8Bytes(formatIdAsHex(m.id)), utf8Bytes(formatMemberJson(m)));
+    builder.addEntry('meta', utf8Bytes('consistent_index'), encodeMetaIndex(founding.commit));
+    builder.addEntry('meta', utf8Bytes('term'), encodeMetaIndex(1));
+    builder.addEntry('meta', utf8Bytes('confState'), encodeConfStateJson(founding.confState));
+    await builder.finish();
+    return { rows, sizeBytes: builder.sizeBytes(), revision, alarms: [...alarms] };
+  } finally {
+    builder.abandon();
+  }
+}
+
+function warnOfReusedMemberId(tool: OfflineToolContext, content: StoreContent, founding: BootstrapState): void {
   const former = [...content.walk('members')].map(([key]) => utf8Text(key));
   if (former.length > 1 && former.includes(formatIdAsHex(founding.memberId)))
     tool.log.warn(
       'this member gets the same ID as in the former cluster: if a member of that cluster ever starts with its old data, the two histories may be mixed. ' +
         'To prevent that, restore with another --initial-cluster-token',
     );
-  const alarms = new Set<AlarmType>();
-  const builder = buildBackend({ ...defaultBackendOptions, disk, clock, log: storageLog, dir });
-  const { rows, last } = await importBolt(content, builder, {
-    clock,
-    sliceMs: importSliceMs,
-    entry: (bucket, key, value) => {
-      const alarm = bucket === 'alarm' ? decodeAlarmType(key) : AlarmType.NONE;
-      const replaced =
-        replacedBuckets.includes(bucket) ||
-        (wasCorrupt && alarm === AlarmType.CORRUPT) ||
-        (bucket === 'meta' &&
-          (replacedMeta.includes(utf8Text(key)) || (bump > 0 && utf8Text(key) === 'scheduledCompactRev')));
-      if (!replaced && alarm !== AlarmType.NONE) alarms.add(alarm);
-      return replaced ? undefined : value;
-    },
-    progress: (bytes) => tool.progress?.({ what: 'copy', bytes, totalBytes: source.bytes }),
-  });
-  let revision = last?.main ?? 0;
-  if (bump > 0) {
-    revision += bump;
-    // Write an empty row to carry the bumped revision. Revision 1 needs none, since an empty store starts there.
-    if (revision > 1) builder.addRow({ main: revision, sub: 0, tombstone: false, value: new Uint8Array(0) });
-    builder.addEntry('meta', utf8Bytes('scheduledCompactRev'), encodeRevisionKey(revision, 0));
-    tool.log.info('bumped the revision and marked everything before it as compacted', { 'latest-revision': revision });
-  }
-  for (const m of founding.members)
-    builder.addEntry('members', utf8Bytes(formatIdAsHex(m.id)), utf8Bytes(formatMemberJson(m)));
-  builder.addEntry('meta', utf8Bytes('consistent_index'), encodeMetaIndex(founding.commit));
-  builder.addEntry('meta', utf8Bytes('term'), encodeMetaIndex(1));
-  builder.addEntry('meta', utf8Bytes('confState'), encodeConfStateJson(founding.confState));
-  await builder.finish();
-  return { rows, sizeBytes: builder.sizeBytes(), revision, alarms: [...alarms] };
 }
 
 async function exportRestoredStore(tool: OfflineToolContext, paths: DataDirPaths): Promise<void> {

@@ -14,6 +14,8 @@ export const snapshotDigestBytes = 32;
 const sectorBytes = 512;
 /** Bytes read at a time. */
 const chunkBytes = 1024 * 1024;
+/** A smaller database is hashed in about the time that a thread needs to start. */
+const backgroundHashBytesMin = 8 * 1024 * 1024;
 
 export interface SnapshotFileLayout {
   /** Length of the database. */
@@ -58,14 +60,32 @@ export function readSnapshotFileLayout(file: DiskFile): SnapshotFileLayout {
   return { databaseBytes: bytes - snapshotDigestBytes, digest };
 }
 
-/** @throws OfflineToolError with etcdutl's message */
+/** Whether it is possible and worthwhile to hash the file on another thread. */
+export const canHashInBackground = (file: DiskFile, parts: SnapshotFileLayout): boolean =>
+  file.hashInBackground !== undefined && parts.databaseBytes >= backgroundHashBytesMin;
+
+/**
+ * @param inBackground  hashes on another thread if possible, and then reports no progress
+ * @throws OfflineToolError with etcdutl's message
+ */
 export async function verifySnapshotDigest(
   tool: OfflineToolContext,
   file: DiskFile,
   parts: SnapshotFileLayout,
+  { inBackground = false } = {},
 ): Promise<void> {
   const { databaseBytes, digest } = parts;
   if (digest === undefined) return;
+  const found =
+    (inBackground ? await file.hashInBackground?.(databaseBytes) : undefined) ??
+    (await hashDatabase(tool, file, databaseBytes));
+  if (equalBytes(found, digest)) return;
+  throw new OfflineToolError(`expected sha256 [${digest.join(' ')}], got [${found.join(' ')}]`, {
+    hint: `${file.path} was altered or corrupted after it was saved: use another copy`,
+  });
+}
+
+async function hashDatabase(tool: OfflineToolContext, file: DiskFile, databaseBytes: number): Promise<Uint8Array> {
   const hash = createHash('sha256');
   const chunk = Buffer.allocUnsafe(Math.min(chunkBytes, Math.max(1, databaseBytes)));
   for (let at = 0; at < databaseBytes;) {
@@ -76,9 +96,5 @@ export async function verifySnapshotDigest(
     tool.progress?.({ what: 'verify', bytes: at, totalBytes: databaseBytes });
     await yieldToEventLoop(tool.clock);
   }
-  const found = hash.digest();
-  if (equalBytes(found, digest)) return;
-  throw new OfflineToolError(`expected sha256 [${digest.join(' ')}], got [${found.join(' ')}]`, {
-    hint: `${file.path} was altered or corrupted after it was saved: use another copy`,
-  });
+  return hash.digest();
 }

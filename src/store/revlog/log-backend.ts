@@ -572,6 +572,7 @@ export class LogBackend implements Backend {
   abandon(): void {
     if (this.#parts.isClosed) return;
     this.#parts.isClosed = true;
+    this.#load?.close();
     this.#parts.dispose();
     // The replacement store has no compacted rows to free, so report a running defragmentation as complete.
     this.#defragmentation.giveUp();
