@@ -32,7 +32,7 @@ export async function runProgram(
   { ownsProcess = false }: { readonly ownsProcess?: boolean } = {},
 ): Promise<number> {
   const env = readRawEnv(variables);
-  if (program === 'etcdutl') return runUtil(program, argv, env);
+  if (program === 'etcdutl') return runUtil(program, argv, env, ownsProcess);
   const own = program !== 'etcdctl';
   stdin.isText = own;
   // Run by `TreeGuard`, after a supervisor has died.
@@ -40,7 +40,7 @@ export async function runProgram(
     (await import('../host/platform/process-table.ts')).killTree(JSON.parse(argv[1]) as TreeDefinition);
     return 0;
   }
-  if (own && argv[0] === 'util') return runUtil(`${program} util`, argv.slice(1), env);
+  if (own && argv[0] === 'util') return runUtil(`${program} util`, argv.slice(1), env, ownsProcess);
   // Completion for `util` is done by the offline tool itself.
   if (own && argv[0] === '__complete' && argv[1] === 'util' && argv.length > 2)
     return runUtil(`${program} util`, ['__complete', ...argv.slice(2)], env);
@@ -71,12 +71,17 @@ async function runClient(
   // To etcdctl, the name of a tsetcd command is an unknown word, for which it suggests others.
   if (root.commands?.length === 0) root = restrict(await loadRootCommand());
   return runCommandTree(
-    { name, root, globals, env, ownsProcess, runUtil: (args) => runUtil(`${name} util`, args, env) },
+    { name, root, globals, env, ownsProcess, runUtil: (args) => runUtil(`${name} util`, args, env, ownsProcess) },
     argv,
   );
 }
 
-async function runUtil(program: string, argv: readonly string[], env: NodeJS.ProcessEnv): Promise<number> {
+async function runUtil(
+  program: string,
+  argv: readonly string[],
+  env: NodeJS.ProcessEnv,
+  ownsProcess = false,
+): Promise<number> {
   const { etcdutlRootCommand, etcdutlGlobalFlags } = await import('./util-commands.ts');
   return runCommandTree(
     {
@@ -84,6 +89,7 @@ async function runUtil(program: string, argv: readonly string[], env: NodeJS.Pro
       root: program === 'etcdutl' ? withoutTsetcdOnly(etcdutlRootCommand) : etcdutlRootCommand,
       globals: etcdutlGlobalFlags,
       env,
+      ownsProcess,
     },
     argv,
   );

@@ -54,9 +54,15 @@ function deferBufferCollectionsOnceFrequent(): void {
       recentMs = [...recentMs.filter((ms) => ms > entry.startTime - 1000), entry.startTime];
     }
     if (recentMs.length < frequentCollectionsMin) return;
-    setFlagsFromString('--external-memory-accounted-in-global-limit');
+    deferBufferCollections();
     observer.disconnect();
   }).observe({ entryTypes: ['gc'] });
+}
+
+/** Keeps Node 26 from starting a full collection for every few megabytes of short-lived buffers. */
+export function deferBufferCollections(): void {
+  if (isMeasuredNode() && process.versions.node.startsWith('26.'))
+    setFlagsFromString('--external-memory-accounted-in-global-limit');
 }
 
 /**

@@ -2,6 +2,7 @@
 import { Maintenance, type MethodDef } from '../api/gen/methods.ts';
 import type { MessageInit } from '../api/proto-io.ts';
 import { Code, RpcError } from '../api/status.ts';
+import { emptyBytes } from '../base/bytes.ts';
 import type { Client } from '../client/client.ts';
 import { OperationError } from '../base/operation-error.ts';
 import type { ClusterAccess } from './cluster-access.ts';
@@ -72,7 +73,7 @@ export async function receiveSnapshotStream<Req, Res extends SnapshotChunk>(
   });
   const meter = await reporter.startProgress('snapshot');
   let bytes = 0;
-  let held = Buffer.alloc(0);
+  let held: Uint8Array = emptyBytes;
   const hash = createHash('sha256');
   let stop = (): void => undefined;
   try {
@@ -93,11 +94,10 @@ export async function receiveSnapshotStream<Req, Res extends SnapshotChunk>(
           return;
         }
         bytes += m.blob.length;
-        // Hash everything except the last 32 bytes.
-        const all = Buffer.concat([held, m.blob]);
-        const cut = Math.max(0, all.length - hashBytes);
-        hash.update(all.subarray(0, cut));
-        held = Buffer.from(all.subarray(cut));
+        // Hash one chunk behind, since the last 32 bytes are the checksum.
+        const next = m.blob.length >= hashBytes ? m.blob : Buffer.concat([held.subarray(-hashBytes), m.blob]);
+        hash.update(next === m.blob ? held : held.subarray(0, -hashBytes));
+        held = next;
         meter.update(bytes, bytes + m.remainingBytes);
       };
       stream.onEnd = (status) => (status.code === Code.OK ? resolve() : reject(new RpcError(status)));
@@ -110,7 +110,8 @@ export async function receiveSnapshotStream<Req, Res extends SnapshotChunk>(
     meter.end();
   }
   if (bytes % sectorBytes !== hashBytes) throw brokenSnapshotError(`sha256 checksum not found [bytes: ${bytes}]`);
-  const computed = hash.digest();
-  if (!computed.equals(held))
-    throw brokenSnapshotError(`expected sha256 [${[...held].join(' ')}], got [${[...computed].join(' ')}]`);
+  const expected = held.subarray(-hashBytes);
+  const computed = hash.update(held.subarray(0, -hashBytes)).digest();
+  if (!computed.equals(expected))
+    throw brokenSnapshotError(`expected sha256 [${[...expected].join(' ')}], got [${[...computed].join(' ')}]`);
 }

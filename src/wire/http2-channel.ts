@@ -57,6 +57,8 @@ const backoffMaxMs = 1_000;
 const familyMsMin = 250;
 /** Messages up to this size are copied, so that a value that the caller keeps does not retain a whole socket read. */
 const copiedBytesMax = 2048;
+/** A response up to this size, such as a chunk of a snapshot, gets its whole buffer when its first bytes arrive. */
+const responseAssemblyBytesMin = 64 * 1024;
 /** Receive windows in bytes, per stream and per connection. */
 const streamWindowBytes = 1_048_576;
 const connectionWindowBytes = 4_194_304;
@@ -393,7 +395,7 @@ class Http2Call<Req, Res> extends StreamEndNotifier implements ClientStream<Req,
   readonly #deadline: number;
   readonly #signal: AbortSignal | undefined;
   readonly #forget: () => void;
-  readonly #reader = new GrpcMessageReader();
+  readonly #reader = new GrpcMessageReader(responseAssemblyBytesMin);
   #stream: H2Stream | undefined;
   /** Messages that were sent before the connection was open. */
   #early: Buffer[] = [];

@@ -8,7 +8,7 @@ const emptyBody = new Uint8Array(0);
  * Initial buffer size for a message that arrives in several chunks. The buffer doubles as data arrives, so that a large
  * announced length alone costs no memory.
  */
-const assemblyBytesMin = 4_096;
+const assemblyBytesMinDefault = 4_096;
 /**
  * Chunks smaller than `smallChunkBytesMax` are coalesced into buffers of `tailBytes` while they wait for the rest of
  * their message.
@@ -36,6 +36,13 @@ export class GrpcMessageReader {
   #assembly: Buffer | undefined = undefined;
   #gathered = 0;
   #prefixDone = false;
+
+  readonly #assemblyBytesMin: number;
+
+  /** @param assemblyBytesMin  a message up to this size is assembled without growing its buffer */
+  constructor(assemblyBytesMin = assemblyBytesMinDefault) {
+    this.#assemblyBytesMin = assemblyBytesMin;
+  }
 
   /** Buffered bytes: the incomplete message and unconsumed chunks. */
   get heldBytes(): number {
@@ -112,7 +119,7 @@ export class GrpcMessageReader {
       const n = Math.min(chunk.length - this.#pos, this.length - this.#gathered);
       const needed = this.#gathered + n;
       if (this.#assembly === undefined || this.#assembly.length < needed) {
-        const size = Math.min(this.length, Math.max(assemblyBytesMin, needed, (this.#assembly?.length ?? 0) * 2));
+        const size = Math.min(this.length, Math.max(this.#assemblyBytesMin, needed, (this.#assembly?.length ?? 0) * 2));
         const grown = Buffer.allocUnsafeSlow(size);
         this.#assembly?.copy(grown, 0, 0, this.#gathered);
         this.#assembly = grown;

@@ -2,6 +2,7 @@ import { RpcError } from '../../api/status.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
+import { prepareForLargeTransfer } from '../cli/large-transfer.ts';
 import { reserveStreamsForData, writeStdout } from '../process/output.ts';
 import { AtomicFileWriter, ConcurrentFileWriteError } from '../process/part-file.ts';
 import { findStandardStreams, resolveAtomicWriteTarget } from '../process/atomic-write-target.ts';
@@ -31,6 +32,7 @@ async function saveSnapshot(inv: CommandInvocation, file: string): Promise<strin
       ? interruptedError(error.message, error.cause)
       : error;
   });
+  await prepareForLargeTransfer(inv);
   let part: AtomicFileWriter;
   try {
     part = new AtomicFileWriter(file);

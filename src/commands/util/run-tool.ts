@@ -1,6 +1,7 @@
 /** Runs an offline tool and prints its result. */
 import { CommandError, ExitCode } from '../process/exit.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
+import { prepareForLargeTransfer } from '../cli/large-transfer.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 import { startProgressIndicator } from '../cli/terminal/progress.ts';
 import type { FlagSpec } from '../cli/spec.ts';
@@ -35,6 +36,7 @@ export async function runOfflineTool<T>(
   dataDir: string | undefined = dataDirFromFlags(inv),
 ): Promise<T> {
   const offline = await import('./offline.ts');
+  await prepareForLargeTransfer(inv);
   const meter = await startProgressIndicator(inv, inv.path.spec.name);
   const salvage = inv.flags.bool(skipCorruptFlag.name)
     ? new offline.SkippedCorruptionReporter(reportSkipped)

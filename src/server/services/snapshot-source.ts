@@ -16,6 +16,8 @@ export interface DbSnapshotReader {
   totalBytes(): Promise<number>;
   /** The next chunk of the file, of any length; undefined at the end. Owned by the caller. */
   next(): Promise<Uint8Array | undefined>;
+  /** Lets the reader reuse the memory of a chunk, which the caller must not use afterwards. */
+  giveBack?(chunk: Uint8Array): void;
   /** Pending calls of `totalBytes` and `next` are rejected. */
   close(): void;
 }

@@ -4,7 +4,6 @@
  */
 import { createHash } from 'node:crypto';
 import { Code, RpcError } from '../../api/status.ts';
-import { emptyBytes } from '../../base/bytes.ts';
 import { formatDuration } from '../../base/duration.ts';
 import { humanBytes } from '../../base/text/human-bytes.ts';
 import { StoreClosedError } from '../../store/backend.ts';
@@ -59,20 +58,24 @@ export async function streamSnapshotToClient<Req, Res>(
       remaining -= blob.length;
       return deliver(message(blob, remaining));
     };
-    let rest: Uint8Array = emptyBytes;
+    // `send` copies its bytes, so all buffers are reused. Allocating them anew would cause many garbage collections.
+    const rest = Buffer.allocUnsafeSlow(chunkBytes);
+    let restBytes = 0;
     for (let chunk = await reader.next(); chunk !== undefined && !scope.over; chunk = await reader.next()) {
       let at = 0;
-      if (rest.length > 0) {
-        at = chunkBytes - rest.length;
-        rest = Buffer.concat([rest, chunk.subarray(0, at)]);
-        if (rest.length < chunkBytes) continue;
-        await send(rest);
+      while (at < chunk.length && !scope.over) {
+        const part = chunk.subarray(at, at + chunkBytes - restBytes);
+        at += part.length;
+        if (part.length === chunkBytes) await send(part);
+        else {
+          rest.set(part, restBytes);
+          restBytes = (restBytes + part.length) % chunkBytes;
+          if (restBytes === 0) await send(rest);
+        }
       }
-      for (; chunk.length - at >= chunkBytes && !scope.over; at += chunkBytes)
-        await send(chunk.subarray(at, at + chunkBytes));
-      rest = chunk.subarray(at);
+      reader.giveBack?.(chunk);
     }
-    if (!scope.over && rest.length > 0) await send(rest);
+    if (!scope.over && restBytes > 0) await send(rest.subarray(0, restBytes));
     if (scope.over) return;
     const checksum = digest.digest();
     log.info('sending database sha256 checksum to client', { 'total-bytes': total, 'checksum-size': checksum.length });

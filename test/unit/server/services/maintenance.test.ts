@@ -1,5 +1,6 @@
 // Tests the Maintenance service: status, defragmentation, hashes, leadership transfer, downgrades and failing
 // snapshots.
+import { createHash } from 'node:crypto';
 import { expect, it } from 'vitest';
 import { Maintenance } from '../../../../src/api/gen/methods.ts';
 import { Code, errors, RpcError, type Status } from '../../../../src/api/status.ts';
@@ -175,6 +176,29 @@ it("Snapshot streams 32 KiB chunks regardless of the reader's chunk size", async
   expect(blobs).toEqual([32_768, 32_768, 32_768, 1696, 32]);
   expect(left).toEqual([67_232, 34_464, 1696, 0, 0]);
   expect([end.code, closed]).toEqual([0, 1]);
+});
+
+it('Snapshot returns each chunk to its reader, and only once the chunk has been sent', async () => {
+  const services = new ServicesFixture();
+  const sizes = [65_536, 1000, 61_440, 100_000, 4096];
+  const file = Buffer.concat(sizes.map((size, i) => Buffer.alloc(size, `chunk ${i}`)));
+  let [next, at, returned] = [0, 0, 0];
+  services.snapshots.open = () => ({
+    totalBytes: () => Promise.resolve(file.length),
+    next: async () => (at < file.length ? Buffer.from(file.subarray(at, (at += sizes[next++]!))) : undefined),
+    giveBack(chunk: Uint8Array) {
+      chunk.fill(0);
+      returned++;
+    },
+    close: () => undefined,
+  });
+  const s = services.stream(Maintenance.snapshot);
+  s.stream.send({});
+  s.stream.halfClose();
+  await until(() => s.end !== undefined);
+  const expected = Buffer.concat([file, createHash('sha256').update(file).digest()]);
+  expect(Buffer.concat(s.received.map((m) => m.blob)).equals(expected)).toBe(true);
+  expect(returned).toBe(sizes.length);
 });
 
 it('Snapshot sends no empty chunk when the size is a multiple of 32 KiB', async () => {
