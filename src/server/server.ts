@@ -23,6 +23,7 @@ import type { CleanupStack } from './start/cleanup-stack.ts';
 import type { WalReplay } from './wal/replay.ts';
 import { prepareDataDir } from './start/open-data-dir.ts';
 import { CurrentStore } from './start/current-store.ts';
+import { RunningMarker } from './start/running-marker.ts';
 import { refuseKnownMember } from './start/fence-member.ts';
 import { buildMissingIndex } from './start/missing-index.ts';
 import type { RemoteClusterSource } from './membership/remote-cluster.ts';
@@ -127,6 +128,19 @@ async function startComponents(
   const { paths, initialized, usesEtcdTools, inspectedWal, retireBoltFile } = prepared;
   const fatalError = new FatalErrorLatch(options.onFatal);
   const metrics = new ServerMetrics(config.metricsLevel, clock);
+  // A member without ports is part of a test or of another program, whose stops are not its own.
+  const runningMarker = listen ? new RunningMarker(options, paths.snapDir) : undefined;
+  const wasUnclean = initialized && runningMarker?.reportUncleanStop() === true;
+  metrics.registry.read(
+    'tsetcd_started_after_unclean_stop',
+    'gauge',
+    "Whether this member's previous process ended without a graceful shutdown (1) or not (0).",
+    () => Number(wasUnclean),
+  );
+  let isStopRequested = false;
+  undo.push(() => {
+    if (isStopRequested && (!fatalError.happened || fatalError.removed)) runningMarker?.remove();
+  });
   registerCertificateMetrics(metrics.registry, { client: tls, peer: peerTls });
   metrics.bindDisk(disk, [paths.backendDir, paths.walDir]);
   const times = new RevisionTimes({ clock, disk, log, dir: paths.memberDir, isNew: !initialized });
@@ -233,7 +247,10 @@ async function startComponents(
     clientServer,
     fatalError,
     endWaits,
-    stopAll,
+    stopAll: () => {
+      isStopRequested = true;
+      return stopAll();
+    },
   });
   options.onBuilt?.(running);
 
@@ -261,6 +278,7 @@ async function startComponents(
     serveClients(clientServer, ports, log, undo);
     await serveConsole(options, clientServer, ports, running, undo);
   }
+  if (!fatalError.happened && !member.stopped) runningMarker?.create();
   log.debug('started', { took: formatDuration(clock.mono() - started) });
   return running;
 }

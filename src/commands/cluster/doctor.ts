@@ -34,7 +34,7 @@ export const doctorCommand = defineCommand({
   permission: 'root',
   about: [
     'Checks the given endpoints and all members of their cluster: addresses, certificates, clocks, quorum, versions, space, disks, network, history and users. Each finding describes a problem and its remedy. The command is read-only, and finishes within seconds even if members are down.',
-    'The exit status follows the Nagios convention: 0 for OK, 1 for warnings, 2 for critical, and 3 if the members could not be checked, or `--deep` could compare no two members of the same etcd version. The first line is a summary. Skipped checks are marked `unseen` in the output.',
+    'The exit status follows the Nagios convention: 0 for OK, 1 for warnings, 2 for critical, and 3 if the members could not be checked, or `--deep` could compare no two members of the same etcd version. The first line is a summary. Skipped checks are marked `unseen` in the output. A `note` names a member that started after an unclean stop within the last hour, and does not affect the exit status.',
     'Heartbeat and election timeouts and weak passwords cannot be checked remotely. Two etcd followers may report a connection for up to 15 minutes after a firewall starts to drop it.',
   ],
   examples: [
@@ -107,7 +107,7 @@ async function examine(
   }
 }
 
-function formatReport({ verdict, members, spare, findings, unseen, clients = [] }: DoctorReport): string {
+function formatReport({ verdict, members, spare, findings, unseen, notes = [], clients = [] }: DoctorReport): string {
   const count = (severity: FindingSeverity): number => findings.filter((f) => f.severity === severity).length;
   const [critical, warnings] = [count('critical'), count('warning')];
   const found = [
@@ -123,6 +123,7 @@ function formatReport({ verdict, members, spare, findings, unseen, clients = [] 
     // Put comments on their own lines: an interactive zsh treats a comment after a pasted command as arguments.
     for (const line of remedy.split('  # ')) lines.push(`${' '.repeat(10)}${line}`);
   }
+  for (const what of notes) lines.push(`${'note'.padEnd(8)}  ${what}`);
   for (const what of unseen) lines.push(`${'unseen'.padEnd(8)}  ${what}`);
   lines.push(...formatClientTable(clients));
   return `${lines.join('\n')}\n`;

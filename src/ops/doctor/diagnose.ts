@@ -2,7 +2,7 @@
 import { RuleContext, type DoctorFinding } from './rule-context.ts';
 import type { DoctorFacts } from './facts.ts';
 import { listUncheckedCertificates } from './certificate-rules.ts';
-import { findMetricProblems } from './metric-rules.ts';
+import { findMetricProblems, listUncleanStarts } from './metric-rules.ts';
 import { findMemberProblems } from './member-rules.ts';
 import { findConnectivityProblems } from './connectivity-rules.ts';
 import type { ClientLoad } from '../../api/client-load.ts';
@@ -21,6 +21,8 @@ export interface DoctorReport {
   readonly spare: number;
   readonly findings: readonly DoctorFinding[];
   readonly unseen: readonly string[];
+  /** Recent events, if there are any. They do not affect the verdict. */
+  readonly notes?: readonly string[];
   /** The busiest clients, if any is busy. They do not affect the verdict. */
   readonly clients?: readonly ClientLoad[];
 }
@@ -35,6 +37,7 @@ export function diagnoseCluster(facts: DoctorFacts, program: string): DoctorRepo
   ].map((finding) => nameLargestPrefixes(c, finding));
   const reports = [...(facts.usage ?? [])].map(([id, usage]) => ({ member: c.nameOf(id), usage }));
   const clients = rankClients(reports, busyScoreMin);
+  const notes = listUncleanStarts(c);
   const findings = [
     ...found.filter((f) => f.severity === 'critical'),
     ...found.filter((f) => f.severity === 'warning'),
@@ -50,6 +53,7 @@ export function diagnoseCluster(facts: DoctorFacts, program: string): DoctorRepo
     spare: leader === 0n && faultTolerance > 0 ? 0 : Math.max(0, faultTolerance),
     findings,
     unseen: [...facts.unseen, ...listUncheckedCertificates(c)],
+    ...(notes.length > 0 ? { notes } : {}),
     ...(clients.length > 0 ? { clients } : {}),
   };
 }

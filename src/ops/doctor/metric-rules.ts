@@ -46,6 +46,8 @@ const lateHeartbeats = { least: 20, perHour: 60, now: 2 };
  * with more hours of uptime than this, a counter is reported only while it is rising.
  */
 const recentHours = 24;
+/** How long a start after an unclean stop is mentioned, ms. */
+const uncleanStartMs = 3_600_000;
 const descriptorShare = 0.8;
 /** Thresholds for free disk space. A member reserves 64 MiB at a time for its WAL, and as much again for its store. */
 const freeBytes = { warning: 512 * 2 ** 20, critical: 128 * 2 ** 20 };
@@ -90,6 +92,16 @@ export function* findMetricProblems(c: RuleContext): Generator<DoctorFinding, vo
       };
     yield* checkRevisionCount(c, met, metrics, about);
   }
+}
+
+/** Describes the members that have recently started after an unclean stop. They run again, so this is no finding. */
+export function listUncleanStarts({ met }: RuleContext): string[] {
+  return met.flatMap(({ name, probe }) => {
+    const { upMs = Infinity } = probe;
+    if (metricsIfSameMember(probe)?.sum('tsetcd_started_after_unclean_stop') !== 1 || upMs >= uncleanStartMs) return [];
+    const ago = upMs < 60_000 ? 'less than a minute' : pluralizeCount(Math.floor(upMs / 60_000), 'minute');
+    return `${name} started ${ago} ago after an unclean stop. If its log shows no error before that, it was killed or its machine failed: check the kernel log and its memory limit`;
+  });
 }
 
 type FindingSubject = Pick<DoctorFinding, 'member'>;

@@ -22,6 +22,11 @@ import { hex16 } from '../wal/format.ts';
 /** The directory with the files of a store that is still being received. */
 export const partialStoreDirName = 'tmp-store';
 /**
+ * The file of `start/running-marker.ts`. Because of its prefix, etcd and earlier releases delete it at their start, so
+ * it cannot outlast their graceful shutdown.
+ */
+export const runningMarkerName = 'db.tmp.running';
+/**
  * Startup keeps a partially received store only if this much disk space is free (a few WAL segments). Otherwise a
  * member that stopped because the partial store filled the disk could not start again.
  */
@@ -217,7 +222,8 @@ export class Snapshotter {
   /** Removes incomplete snapshots and defragmentation files at startup. Returns their names. */
   removeOrphans(): string[] {
     const isKept = (name: string): boolean =>
-      name === partialStoreDirName && this.#disk.freeBytes(this.#dir) >= resumeFreeBytesMin;
+      name === runningMarkerName ||
+      (name === partialStoreDirName && this.#disk.freeBytes(this.#dir) >= resumeFreeBytesMin);
     const orphans = this.#disk
       .list(this.#dir)
       .filter((n) => (n.startsWith('tmp') || n.startsWith('db.tmp')) && !isKept(n));

@@ -84,6 +84,16 @@ it('doctor reports three healthy members as tolerating one failure', () => {
   expect(report({})).toEqual({ verdict: 'healthy', members: 3, spare: 1, findings: [], unseen: [] });
 });
 
+it.each([
+  { unclean: 1, minutes: 59, notes: [mentioning('m1 started 59 minutes ago after an unclean stop')] },
+  { unclean: 1, minutes: 61, notes: undefined },
+  { unclean: 0, minutes: 1, notes: undefined },
+])('doctor mentions an unclean stop ($unclean) only in the first hour ($minutes min), and stays healthy', (row) => {
+  const metrics = new ScrapedMetrics(`tsetcd_started_after_unclean_stop ${row.unclean}\n`);
+  const probes = [visitOf(1, { metrics, upMs: row.minutes * 60_000 }), visitOf(2), visitOf(3)];
+  expect(report({ probes })).toEqual({ ...report({}), notes: row.notes });
+});
+
 it('doctor reports a broken link between two members, with both peer URLs', () => {
   const visit = (id: number, ...peers: readonly (readonly [to: number, is: 0 | 1])[]): EndpointProbe =>
     visitOf(
