@@ -87,7 +87,8 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
       case 'quorum-at-risk':
         yield found(
           `${here} of ${voters.length} voters are up: ${hasMajority(here, voters.length) ? 'if one more fails, writes stop' : 'no quorum, so writes fail'}`,
-          'start the members that are down, or replace them: cluster replace',
+          (voters.every((m) => m.takesPart !== false || m.presence === 'unstarted') && unstartedVoterRemedy(c)) ||
+            'start the members that are down, or replace them: cluster replace',
         );
         break;
       case 'cut-off':
@@ -168,6 +169,15 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
       case 'corrupt':
     }
   }
+}
+
+/** After a mistaken `member add`, one removal cures several findings, which must not contradict each other. */
+function unstartedVoterRemedy(c: RuleContext): string | undefined {
+  const voters = c.health.members.filter((m) => !m.learner);
+  const added = voters.find((m) => m.presence === 'unstarted');
+  // With an odd number, the voter is more likely an initial member whose start is still to come.
+  if (added === undefined || voters.length % 2 === 1 || c.health.leader === 0n) return undefined;
+  return `${c.command(`member remove ${added.id.toString(16)}`)}  # if ${c.nameOf(added.id)} was added by mistake; otherwise start it`;
 }
 
 function quotaRemedy(c: RuleContext, id: bigint): string {
@@ -421,9 +431,10 @@ function* checkMembership(c: RuleContext): Generator<DoctorFinding, void> {
       severity: 'warning',
       what: `${voters} voters tolerate no more failures than ${voters - 1} would`,
       remedy:
-        down !== undefined && c.health.leader !== 0n && c.health.faultTolerance >= 0
+        unstartedVoterRemedy(c) ??
+        (down !== undefined && c.health.leader !== 0n && c.health.faultTolerance >= 0
           ? `${c.command(`member remove ${down.id.toString(16)}`)}  # ${c.nameOf(down.id)} is down; or start it again with its data`
-          : 'add another member with server --join; it joins as a learner, and is promoted when it has caught up',
+          : 'add another member with server --join; it joins as a learner, and is promoted when it has caught up'),
     };
   for (const { ID, clientURLs } of members)
     if (clientURLs.length === 0 && c.memberHealth(ID)?.takesPart === true)

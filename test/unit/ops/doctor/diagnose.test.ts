@@ -418,6 +418,12 @@ describe('doctor on cluster members', () => {
     expect(found[1]?.remedy).toMatch(/^start it, .*it cannot be removed while the cluster has no leader$/);
   });
 
+  it('advises only the removal of a fourth voter that was added and never started', () => {
+    const found = findings({ members: membersOf({}, {}, {}, { name: '', clientURLs: [] }) });
+    expect(found.map((f) => f.id)).toEqual(['quorum-at-risk', 'unstarted', 'even-voters']);
+    for (const { remedy } of found) expect(remedy).toMatch(/^tsetcd member remove 4 /);
+  });
+
   it('reports unstarted members and learners, each with a suitable remedy', () => {
     const members = membersOf({}, {}, {}, { name: '', clientURLs: [] });
     expect(said({ members })).toEqual(
