@@ -125,7 +125,7 @@ export async function checkDataStart(
       reason: 'restoredBesideCluster',
       isFinal: true,
       message:
-        `${paths.dataDir} was restored from a snapshot as a single-member cluster, but the cluster in --initial-cluster has a leader, and lists a member at ${peerUrls.join(',')}: the two would serve different data. ` +
+        `${paths.dataDir} was restored from a snapshot as a single-member cluster, but the initial cluster in its settings has a leader, and lists a member at ${peerUrls.join(',')}: the two would serve different data. ` +
         `To repair this member, no snapshot is needed: keep it stopped, move ${paths.dataDir} away, and run ${formatReplaceCommand(original?.name || config.name, peerUrls)} with the endpoints of the other members. ` +
         `To return the whole cluster to the snapshot instead, first stop the other members (${others.join(', ')})`,
     };
