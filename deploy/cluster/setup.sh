@@ -1,6 +1,8 @@
 #!/bin/sh
 # Adds the context, creates the users and enables authentication. Run it once all members are installed.
 # Run it again after you add or delete a member's directory: it updates every list of members in these directories.
+# With --add-members, it first adds the members that have a directory but are not in the cluster, two at a time, and
+# updates the peer URL of a member that runs at the new address in its directory. It never removes a member.
 set -eu
 cd -P "$(dirname "$0")"
 context='@CONTEXT@'
@@ -10,6 +12,14 @@ ask() { tsetcd cluster init --dir="${PWD%/*}/" --script-task "$1"; }
 for variable in $(env | sed -n 's/^\(ETCDCTL_[A-Z_]*\)=.*/\1/p') TSETCD_CONTEXT; do unset "$variable"; done
 
 ask list >/dev/null 2>&1 || fail 'this script needs tsetcd 0.3.1 or later on this machine'
+add_members=''
+for option in "$@"; do
+  case $option in
+    --add-members) add_members=yes ;;
+    *) echo "Warning: $option is ignored; the only option is --add-members." >&2 ;;
+  esac
+done
+[ -z "$add_members" ] || ask list | grep -q add-members || fail '--add-members needs tsetcd 0.8.0 or later on this machine'
 endpoints=$(ask endpoints)
 
 set -- --endpoints "$endpoints" --cacert pki/ca.crt --cert pki/root.crt --key pki/root.key
@@ -22,6 +32,8 @@ if saved=$(tsetcd context show "$context" 2>/dev/null); then
 fi
 tsetcd context add "$context" "$@"
 export TSETCD_CONTEXT="$context"
+
+[ -z "$add_members" ] || ask add-members
 
 echo 'Waiting for all members…'
 deadline=$(($(date +%s) + 120))

@@ -334,6 +334,12 @@ function reportServingProblems(
     "Whether this member's peer URLs differ from those in the member list (1) or not (0).",
     () => Number(findPeerUrlMismatch({ memberId, config, members: cluster.members() }) !== undefined),
   );
+  const advertised = metrics.registry.gauges(
+    'tsetcd_advertised_peer_url_info',
+    'Peer URLs with which this member was started.',
+    ['url'],
+  );
+  for (const url of config.initialAdvertisePeerUrls) advertised.with(url).set(1);
   const timer = startServingLog(options, () => ({
     memberId,
     config,

@@ -2,23 +2,28 @@
  * `cluster init --script-task`: reads and edits settings for the scripts in `deploy/cluster`. Those outlive the version
  * that wrote them, so a task must keep its behaviour.
  */
-import { badArgsError } from '../process/exit.ts';
+import { isatty } from 'node:tty';
+import { processClock } from '../../host/process-clock.ts';
+import type { DirectoryMember } from '../../ops/init/membership-plan.ts';
+import { protectedContextForFlags } from '../cli/connection/contexts.ts';
+import type { CommandInvocation } from '../cli/invocation.ts';
+import { promptYesNo } from '../cli/terminal/confirm.ts';
+import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 
-export async function runScriptTask(
-  task: string,
-  dir: string,
-  [file = '', name = '']: readonly string[],
-): Promise<void> {
+export async function runScriptTask(inv: CommandInvocation, task: string, dir: string): Promise<void> {
+  const [file = '', name = ''] = inv.args;
   const directory = await import('../../ops/init/cluster-directory.ts');
   try {
     switch (task) {
       case 'list':
-        return writeStdout('endpoints record-members forbid-bootstrap variable\n');
+        return writeStdout('endpoints record-members forbid-bootstrap variable add-members\n');
       case 'endpoints':
         return writeStdout(`${directory.readEndpoints(dir)}\n`);
       case 'record-members':
         return printWarnings(directory.recordMembers(dir));
+      case 'add-members':
+        return await runAddMembers(inv, directory.readDirectoryMembers(dir));
       case 'forbid-bootstrap':
         return directory.forbidBootstrapIn(file);
       // Prints NAME=VALUE, or nothing if the variable is not set.
@@ -33,6 +38,37 @@ export async function runScriptTask(
   } catch (error) {
     throw directory.toOperationError(error);
   }
+}
+
+async function runAddMembers(inv: CommandInvocation, wanted: readonly DirectoryMember[]): Promise<void> {
+  const [{ addMembers }, { findHostAddresses: lookup }] = await Promise.all([
+    import('../../ops/init/add-members.ts'),
+    import('../../wire/host-lookup.ts'),
+  ]);
+  inv.readEnvironment();
+  const client = await inv.clientOptions();
+  await inv.scope.race(
+    addMembers(wanted, {
+      client,
+      lookup,
+      probeTimeoutMs: inv.commandTimeoutMs,
+      clock: processClock,
+      log: (line) => writeStderr(`${line}\n`),
+      confirm: (action) => confirmIfProtected(inv, action),
+    }),
+  );
+}
+
+/** A protected cluster needs the confirmation that `member add` asks for. @throws CommandError without it */
+async function confirmIfProtected({ flags, program }: CommandInvocation, action: string): Promise<void> {
+  const cluster = protectedContextForFlags(flags, program.env);
+  if (cluster === undefined) return;
+  if (isatty(0) && isatty(2) && (await promptYesNo(`This will ${action}. Continue on ${cluster}?`))) return;
+  throw new CommandError(
+    ExitCode.Error,
+    `did not ${action}: cluster ${cluster} is protected. Confirm on a terminal, or run tsetcd member add or member update with --yes`,
+    { reason: 'confirmationRequired' },
+  );
 }
 
 export function printWarnings(warnings: readonly string[]): void {

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import type { InitResult } from '../../ops/init/init-cluster.ts';
-import { adminDir, backupDir, formatPeerUrl } from '../../ops/init/member-spec.ts';
+import { adminDir, backupDir } from '../../ops/init/member-spec.ts';
 import { defineCommand, resultFormats } from '../cli/spec.ts';
 import { badArgsError } from '../process/exit.ts';
 import { quoteShellWord } from '../../base/text/shell-word.ts';
@@ -15,7 +15,7 @@ export const clusterInitCommand = defineCommand({
   about: [
     "Writes a directory for each member, with its configuration file, certificates, systemd unit and install script, and one for an encrypted continuous backup. The directory admin gets the client and peer CAs, the users' certificates, the backup's private key, Prometheus settings, and a script that enables authentication. The command contacts no machine, and prints the commands to run next.",
     'A member is NAME=HOST[:CLIENT_PORT[:PEER_PORT[:METRICS_PORT]]]. The default ports are 2379 and the next two. Put an IPv6 address in brackets if a port follows.',
-    'If --dir already has members, a new member gets their settings, and joins their cluster. If it has admin but no members, the members form a new cluster with the existing CAs, as after the loss of all machines.',
+    'If --dir already has members, a new member gets their settings, and joins their cluster once `admin/setup.sh --add-members` has added it. If it has admin but no members, the members form a new cluster with the existing CAs, as after the loss of all machines.',
     'Existing files are never changed, except by --update-scripts.',
   ],
   examples: [
@@ -63,7 +63,7 @@ export const clusterInitCommand = defineCommand({
   async run(inv) {
     const { flags, args } = inv;
     const dir = flags.string('dir');
-    if (flags.given('script-task')) return runScriptTask(flags.string('script-task'), dir, args);
+    if (flags.given('script-task')) return runScriptTask(inv, flags.string('script-task'), dir);
     const isUpdate = flags.bool('update-scripts');
     if (isUpdate && args.length > 0) throw badArgsError('cluster init --update-scripts takes no members');
     if ((args.length === 0 && !isUpdate) || dir === '')
@@ -88,7 +88,7 @@ export const clusterInitCommand = defineCommand({
     const commands = added.length === 0 ? [] : listNextCommands(dir, result);
     const note = result.isNewCluster
       ? `Backups go to ${result.backup.location}. Keep a copy of ${join(dir, adminDir)} in a safe place: it has the CA keys, and the only key that decrypts the backups.`
-      : `To replace a member, use \`cluster replace\` instead of \`member add\`. Afterwards, install ${join(dir, backupDir)} and prometheus.yml again: setup.sh updates their endpoints.`;
+      : `Ignore the warnings of install.sh that a new member is not listed or has no data: it waits for setup.sh.\nTo replace a member that the cluster still lists, first run \`cluster replace\`. Afterwards, install ${join(dir, backupDir)} and prometheus.yml again: setup.sh updates their endpoints.`;
     const lead =
       result.isNewCluster && result.hadAdmin
         ? 'They have the existing CAs, and default settings. To restore the data, follow docs/runbooks/restore-to-a-time.md now.\nTo start an EMPTY cluster instead, run:'
@@ -102,23 +102,25 @@ export const clusterInitCommand = defineCommand({
   },
 });
 
-function listNextCommands(dir: string, { isNewCluster, added, context, backup }: InitResult): string[] {
+function listNextCommands(
+  dir: string,
+  { isNewCluster, needsScriptUpdate, added, context, backup }: InitResult,
+): string[] {
   // scp would take a leading dash for an option, and the text before a colon for a host.
   const path = (...names: string[]): string => quoteShellWord(join(dir, ...names).replace(/^(?=-|[^/]{2,}:)/, './'));
   const install = ({ name, host }: { name: string; host: string }): string[] => [
     `scp -r ${path(name)} ${quoteShellWord(`${bracketHost(host)}:`)}`,
     `ssh -t ${host} sudo sh ${name}/install.sh`,
   ];
-  const addLearners = added.map(
-    (m) => `tsetcd member add ${m.name} --learner --peer-urls ${quoteShellWord(formatPeerUrl(m))} --context ${context}`,
-  );
   const installBackup =
     backup.host === '127.0.0.1'
       ? [`sudo sh ${path(backupDir, 'install.sh')}`]
       : install({ name: backupDir, host: backup.host });
-  const start = [...added.flatMap(install), `sh ${path(adminDir, 'setup.sh')}`];
+  const setup = `sh ${path(adminDir, 'setup.sh')}`;
   return [
-    ...(isNewCluster ? [...start, ...installBackup] : [...addLearners, ...start]),
+    ...(needsScriptUpdate ? [`tsetcd cluster init --update-scripts --dir ${path()}`] : []),
+    ...added.flatMap(install),
+    ...(isNewCluster ? [setup, ...installBackup] : [`${setup} --add-members`]),
     `tsetcd doctor --context ${context}`,
   ];
 }

@@ -39,6 +39,9 @@ const probeMs = 3000;
 /** Time for a new leader to learn the commit index, ms. */
 const newLeaderMs = 1000;
 
+const setupScriptHint =
+  'With the files of `cluster init`, `admin/setup.sh --add-members` replaces member add and member update: see docs/runbooks/quorum-loss.md.';
+
 const rescueFlags = [
   { name: 'dry-run', type: 'bool', usage: 'only show what would be lost' },
   { name: 'yes', type: 'bool', usage: 'do not ask for confirmation' },
@@ -135,7 +138,7 @@ export const rescueCommand = defineCommand({
         `If its peer URL is no longer ${quoteIfUnprintable(argumentToBytes(peerUrls.join(',')))}, then run: tsetcd member update ${result.memberId} --peer-urls=URL\n` +
         `Once it is serving, start each of the other members with an empty data directory; never start them with their old ones:\n\n` +
         (usesTls
-          ? `  tsetcd member add NAME --learner --peer-urls ${address(peerUrls, 2380)}\n\n${formatJoinSettings(next)}`
+          ? `  tsetcd member add NAME --learner --peer-urls ${address(peerUrls, 2380)}\n\n${setupScriptHint}\n${formatJoinSettings(next)}`
           : `  ${join}\n\n${otherSettingsHint}\n`),
     );
     return inv.printResult({ ...result, copy, joinCommand: join }, '');

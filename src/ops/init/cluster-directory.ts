@@ -5,10 +5,12 @@ import { bracketHost, splitHostPort } from '../../base/host-port.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { decodeTextFile, detectUtf16Bom } from '../../base/text/file-text.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
+import { normalizeMemberUrl } from '../../base/text/member-url.ts';
 import { writeFileAtomically } from '../../host/disk/atomic-write.ts';
 import { configFileName, type MemberSettings } from './cluster-files.ts';
 import deploy from './deploy-files.json' with { type: 'json' };
 import { adminDir, backupDir, type MemberSpec, parseMemberSpec, usageError } from './member-spec.ts';
+import type { DirectoryMember } from './membership-plan.ts';
 import * as text from './settings-text.ts';
 
 export interface MemberFile {
@@ -69,6 +71,22 @@ function readMemberUrls(dir: string): { path: string; urls: string; targets: str
   });
 }
 
+/** Each member's name and URLs, as it would advertise them. */
+export function readDirectoryMembers(dir: string): DirectoryMember[] {
+  return mapMemberFiles(dir, (settings) => {
+    const readUrls = (key: string): string[] => {
+      readAddress(settings, key);
+      return String(settings[key]).split(',').map(normalizeMemberUrl).sort();
+    };
+    if (settings['name'] === undefined) throw new Error('name is not set');
+    return {
+      name: String(settings['name']),
+      clientUrls: readUrls('advertise-client-urls'),
+      peerUrls: readUrls('initial-advertise-peer-urls'),
+    };
+  });
+}
+
 /** The members' client URLs, separated by commas. @throws OperationError if there is no member */
 export function readEndpoints(dir: string): string {
   const members = readMemberUrls(dir);
@@ -118,6 +136,12 @@ export function readEnvironmentFile(path: string): text.EnvironmentFile {
 export function readContextName(dir: string): string | undefined {
   const path = join(dir, adminDir, 'setup.sh');
   return existsSync(path) ? /^context=['"]?([\w.-]+)/m.exec(readFileSync(path, 'utf8'))?.[1] : undefined;
+}
+
+/** Whether setup.sh is from a version that would ignore `--add-members`. */
+export function isSetupScriptOutdated(dir: string): boolean {
+  const path = join(dir, adminDir, 'setup.sh');
+  return existsSync(path) && !readFileSync(path, 'utf8').includes('--add-members');
 }
 
 /**

@@ -12,7 +12,7 @@ import { writeFileAtomically } from '../../host/disk/atomic-write.ts';
 import { renamePath } from '../../host/platform/file-system.ts';
 import { CertificateError } from '../certificates/common.ts';
 import { caFileNames, createCa, issueCertificate } from '../certificates/issue.ts';
-import { readContextName, readMembers, toOperationError } from './cluster-directory.ts';
+import { isSetupScriptOutdated, readContextName, readMembers, toOperationError } from './cluster-directory.ts';
 import * as files from './cluster-files.ts';
 import {
   adminDir,
@@ -42,6 +42,8 @@ export interface InitResult {
   readonly isNewCluster: boolean;
   /** Whether `admin` was there before. */
   readonly hadAdmin: boolean;
+  /** Whether `--update-scripts` must run before `setup.sh --add-members`. */
+  readonly needsScriptUpdate: boolean;
   readonly warnings: readonly string[];
   /** The members whose directories were written. */
   readonly added: readonly MemberSpec[];
@@ -120,7 +122,8 @@ function planInit(options: InitOptions): InitPlan {
   }
   const context =
     readContextName(dir) ?? /[a-z\d].{0,63}/i.exec(basename(resolve(dir)).replace(/[^\w.-]/g, '-'))?.[0] ?? 'cluster';
-  return { isNewCluster, hadAdmin, warnings, added, context, backup, settings, token, names };
+  const needsScriptUpdate = !isNewCluster && isSetupScriptOutdated(dir);
+  return { isNewCluster, hadAdmin, needsScriptUpdate, warnings, added, context, backup, settings, token, names };
 }
 
 /** What install.sh will refuse. The files are still of use to somebody who starts the programs in another way. */

@@ -140,7 +140,15 @@ rescue() {
   done
   remote a 'systemctl start'
   for name in "$@"; do remote "$name" 'sudo mv' && rm -r "prod/$name"; done
-  power_off "$@"
+}
+
+# Completes `rescue b c`: the lost machines join again.
+regrow() {
+  typed 'cluster init' >"$work/printed"
+  has_text "$work/printed" "$(block --add-members)"
+  run_printed "$work/printed"
+  install_backup_job
+  check
 }
 
 grow() {
@@ -152,9 +160,9 @@ grow() {
   # Install member d before it is added, and again afterwards. With only one voter, d is still a learner then.
   install_member d >"$work/install.log" 2>&1 || fail "$(cat "$work/install.log")"
   has_text "$work/install.log" 'waiting to be added'
-  run_printed <(grep 'member add d' "$work/printed")
+  tsetcd member add d --learner --peer-urls "$PEER"
   retry 'd to join' service_has d ActiveState active
-  run_printed <(grep -v 'member add d' "$work/printed")
+  run_printed "$work/printed"
   install_backup_job
   members+=(d e)
   check
@@ -177,7 +185,7 @@ restore() {
     power_off "${members[@]}"
     find prod -mindepth 1 -maxdepth 1 ! -name admin -exec rm -r {} +
     members=(a b c) machine=([a]=7 [b]=8 [c]=9) host=([a]=10.0.0.7 [b]=db8.test [c]=10.0.0.9)
-    HOST_A=${host[a]} HOST_B=${host[b]} HOST_C=${host[c]}
+    HOST_A=${host[a]} HOST_B=${host[b]} HOST_C=${host[c]} allowed=10.0.0.0/28
     power_on a b c
     protect a b c
     typed 'cluster init'
@@ -275,8 +283,7 @@ case $story in
     install_bad_setting "${unwritable_log[@]}"
     boot_without_volumes
     rescue b c
-    members=(a)
-    grow
+    regrow
     restore lost
     ;;
   operations)
@@ -304,6 +311,7 @@ case $story in
     install_bad_setting "${unwritable_log[@]}"
     boot_without_volumes
     rescue b c
+    regrow
     check_load
     ;;
 esac
