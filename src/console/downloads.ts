@@ -6,6 +6,7 @@ import type { Clock } from '../base/clock.ts';
 import { emptyBytes, equalBytes, prefixEnd, utf8Text } from '../base/bytes.ts';
 import { exportEndRecord, exportHeaderRecord, exportKeyValueRecord } from '../bulk/export-records.ts';
 import { isSkippedMirrorKey } from '../bulk/mirror-keys.ts';
+import { snapshotChecksumBytes, SnapshotVerifier } from '../client/snapshot-checksum.ts';
 import type { HttpResponse } from '../wire/http.ts';
 import { clusterCallTimeoutMs, type ClusterAccess } from './access.ts';
 import { BadRequest, parseJsonBytes, mergeOverlappingRanges, parseWireRange, type WireRange } from './bytes.ts';
@@ -131,8 +132,9 @@ function datedName(name: string, clock: Clock, ending: string): string {
   return `${name}-${time.slice(0, 10)}-${time.slice(11, 16).replace(':', '')}.${ending}`;
 }
 
-function writeDownloadHeaders(response: HttpResponse, name: string): void {
+function writeDownloadHeaders(response: HttpResponse, name: string, bytes?: number): void {
   response.head(200, {
+    ...(bytes === undefined ? {} : { 'content-length': String(bytes) }),
     'content-type': 'application/octet-stream',
     'content-disposition': `attachment; filename="${name}"`,
     'x-content-type-options': 'nosniff',
@@ -140,6 +142,10 @@ function writeDownloadHeaders(response: HttpResponse, name: string): void {
   });
 }
 
+/**
+ * Streams a snapshot with its length, so that a truncated one is recognized behind any proxy. The checksum is held back
+ * until it is verified, so that a corrupt one is truncated too.
+ */
 async function sendSnapshot(
   access: ClusterAccess,
   id: string,
@@ -149,9 +155,17 @@ async function sendSnapshot(
 ): Promise<void> {
   const { client, name } = await connectToMemberById(access, id);
   const { stream } = await client.connection.stream(Maintenance.snapshot, { signal });
+  const verifier = new SnapshotVerifier();
+  let fileBytes = 0;
+  const checksum: Uint8Array[] = [];
   await new Promise<void>((resolve, reject) => {
-    stream.onMessage = ({ blob }) => {
-      if (!response.headSent) writeDownloadHeaders(response, datedName(fileName(name, id), clock, 'db'));
+    stream.onMessage = ({ blob, remainingBytes }) => {
+      if (!response.headSent) {
+        fileBytes = blob.length + remainingBytes;
+        writeDownloadHeaders(response, datedName(fileName(name, id), clock, 'db'), fileBytes + snapshotChecksumBytes);
+      }
+      verifier.add(blob);
+      if (verifier.bytes > fileBytes) return void checksum.push(blob);
       if (response.write(blob)) return;
       stream.pause();
       void waitForResponseDrain(response, signal).then(() => stream.resume());
@@ -160,7 +174,8 @@ async function sendSnapshot(
     stream.send({});
     stream.halfClose();
   });
-  response.end();
+  verifier.verify();
+  response.end(Buffer.concat(checksum));
 }
 
 /**

@@ -2,17 +2,10 @@
 import { Maintenance, type MethodDef } from '../api/gen/methods.ts';
 import type { MessageInit } from '../api/proto-io.ts';
 import { Code, RpcError } from '../api/status.ts';
-import { emptyBytes } from '../base/bytes.ts';
 import type { Client } from '../client/client.ts';
-import { OperationError } from '../base/operation-error.ts';
+import { SnapshotVerifier } from '../client/snapshot-checksum.ts';
 import type { ClusterAccess } from './cluster-access.ts';
 import type { Reporter } from './reporter.ts';
-
-/**
- * A snapshot ends with a checksum of `hashBytes` bytes. The size of the data before it is a multiple of `sectorBytes`.
- */
-const hashBytes = 32;
-const sectorBytes = 512;
 
 /** The member that a snapshot comes from. */
 export interface SnapshotSource {
@@ -20,8 +13,6 @@ export interface SnapshotSource {
   readonly cluster: Pick<ClusterAccess, 'timeoutMs' | 'streamTimeoutMs'>;
   readonly reporter: Reporter;
 }
-
-const brokenSnapshotError = (text: string): OperationError => new OperationError('interrupted', text);
 
 /**
  * Passes the snapshot to `write` in chunks; resolves with the server's version.
@@ -67,14 +58,11 @@ export async function receiveSnapshotStream<Req, Res extends SnapshotChunk>(
   // First make sure, within the command's timeout, that the server answers. The stream itself may
   // take any time, unless a timeout was given.
   await client.call(Maintenance.status, {}, { timeoutMs: cluster.timeoutMs });
-  const { createHash } = await import('node:crypto');
   const { stream } = await client.connection.stream(method, {
     timeoutMs: cluster.streamTimeoutMs,
   });
   const meter = await reporter.startProgress('snapshot');
-  let bytes = 0;
-  let held: Uint8Array = emptyBytes;
-  const hash = createHash('sha256');
+  const verifier = new SnapshotVerifier();
   let stop = (): void => undefined;
   try {
     await new Promise<void>((resolve, reject) => {
@@ -93,12 +81,8 @@ export async function receiveSnapshotStream<Req, Res extends SnapshotChunk>(
           giveUp(error);
           return;
         }
-        bytes += m.blob.length;
-        // Hash one chunk behind, since the last 32 bytes are the checksum.
-        const next = m.blob.length >= hashBytes ? m.blob : Buffer.concat([held.subarray(-hashBytes), m.blob]);
-        hash.update(next === m.blob ? held : held.subarray(0, -hashBytes));
-        held = next;
-        meter.update(bytes, bytes + m.remainingBytes);
+        verifier.add(m.blob);
+        meter.update(verifier.bytes, verifier.bytes + m.remainingBytes);
       };
       stream.onEnd = (status) => (status.code === Code.OK ? resolve() : reject(new RpcError(status)));
       if (signal?.aborted === true) return stop();
@@ -109,9 +93,5 @@ export async function receiveSnapshotStream<Req, Res extends SnapshotChunk>(
     signal?.removeEventListener('abort', stop);
     meter.end();
   }
-  if (bytes % sectorBytes !== hashBytes) throw brokenSnapshotError(`sha256 checksum not found [bytes: ${bytes}]`);
-  const expected = held.subarray(-hashBytes);
-  const computed = hash.update(held.subarray(0, -hashBytes)).digest();
-  if (!computed.equals(expected))
-    throw brokenSnapshotError(`expected sha256 [${[...expected].join(' ')}], got [${[...computed].join(' ')}]`);
+  verifier.verify();
 }

@@ -1,5 +1,5 @@
 /**
- * Starts nginx or HAProxy as an HTTP/2 reverse proxy for a member, on a free port of 127.0.0.1 and with its files in a
+ * Starts nginx or HAProxy as a reverse proxy, on a free port of 127.0.0.1 and with its files in a
  * temporary directory.
  */
 import { spawn, spawnSync } from 'node:child_process';
@@ -26,12 +26,7 @@ interface Route {
   readonly idleSeconds: number;
 }
 
-const programs: Readonly<
-  Record<SystemProxyKind, { readonly args: (file: string) => string[]; readonly config: (route: Route) => string }>
-> = {
-  nginx: {
-    args: (file) => ['-c', file],
-    config: ({ dir, port, upstream, idleSeconds }) => `daemon off;
+const formatNginxConfig = (dir: string, server: string): string => `daemon off;
 master_process off;
 pid ${dir}/nginx.pid;
 error_log stderr crit;
@@ -40,17 +35,28 @@ http {
   access_log off;
   ${['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${dir}/${name};`).join('\n  ')}
   server {
-    listen 127.0.0.1:${port} http2;
+    ${server}
+  }
+}
+`;
+
+const programs: Readonly<
+  Record<SystemProxyKind, { readonly args: (file: string) => string[]; readonly config: (route: Route) => string }>
+> = {
+  nginx: {
+    args: (file) => ['-c', file],
+    config: ({ dir, port, upstream, idleSeconds }) =>
+      formatNginxConfig(
+        dir,
+        `listen 127.0.0.1:${port} http2;
     client_max_body_size 0;
     client_body_timeout ${idleSeconds}s;
     location / {
       grpc_pass grpc://${upstream};
       grpc_read_timeout ${idleSeconds}s;
       grpc_send_timeout ${idleSeconds}s;
-    }
-  }
-}
-`,
+    }`,
+      ),
   },
   haproxy: {
     args: (file) => ['-db', '-f', file],
@@ -72,16 +78,34 @@ export function isInstalled(kind: SystemProxyKind): boolean {
   return spawnSync(kind, ['-v'], { stdio: 'ignore' }).status === 0;
 }
 
-/** Starts a proxy for a member. @throws with the program's error output if it ends at once */
-export async function startSystemProxy(
+/** Starts an HTTP/2 proxy for a member. */
+export function startSystemProxy(kind: SystemProxyKind, upstream: string, idleSeconds = 3600): Promise<RunningProxy> {
+  return startProgram(kind, (dir, port) => programs[kind].config({ dir, port, upstream, idleSeconds }));
+}
+
+/**
+ * Starts nginx as a proxy that sends HTTP/1.0 requests, and reads a response only as fast as its client does.
+ * @param upstream  `host:port`
+ */
+export function startHttp10Proxy(upstream: string): Promise<RunningProxy> {
+  const location = `location / {
+      proxy_pass http://${upstream};
+      proxy_http_version 1.0;
+      proxy_set_header Host $http_host;
+      proxy_max_temp_file_size 0;
+    }`;
+  return startProgram('nginx', (dir, port) => formatNginxConfig(dir, `listen 127.0.0.1:${port}; ${location}`));
+}
+
+/** @throws with the program's error output if it ends at once */
+async function startProgram(
   kind: SystemProxyKind,
-  upstream: string,
-  idleSeconds = 3600,
+  formatConfig: (dir: string, port: number) => string,
 ): Promise<RunningProxy> {
   const temp = scratch();
   const [port = 0] = await freePorts(1);
   const file = join(temp.dir, 'proxy.conf');
-  writeFileSync(file, programs[kind].config({ dir: temp.dir, port, upstream, idleSeconds }));
+  writeFileSync(file, formatConfig(temp.dir, port));
   const child = spawn(kind, programs[kind].args(file), { stdio: ['ignore', 'ignore', 'pipe'] });
   let said = '';
   child.stderr.setEncoding('utf8').on('data', (d: string) => (said += d));
