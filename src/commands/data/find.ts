@@ -1,12 +1,12 @@
-import { utf8Bytes } from '../../base/bytes.ts';
-import { globLiteralPrefix, matchesGlob, parseGlob } from '../../base/text/glob.ts';
+import { hasPrefix } from '../../base/bytes.ts';
 import { defineCommand, longRead } from '../cli/spec.ts';
 import { prefixRange } from '../kv/key-range.ts';
 import { readRangeInParts } from '../kv/range-parts.ts';
 import { badArgsError } from '../process/exit.ts';
 import { BufferedStdout } from '../process/output.ts';
-import { bytesToArgument, argumentToBytes } from '../../base/text/quote.ts';
+import { argumentToBytes } from '../../base/text/quote.ts';
 import { encodeBytesField } from '../../bulk/export-records.ts';
+import { createNameMatcher, createValueMatcher } from '../../bulk/key-search.ts';
 import { createNeighbourCheck } from '../cli/warnings/prefix-warnings.ts';
 
 const units: Readonly<Record<string, number>> = { '': 1, k: 1e3, m: 1e6, ki: 1024, mi: 1024 ** 2 };
@@ -19,9 +19,6 @@ export function parseByteSizeFlag(name: string, text: string): number {
     throw badArgsError(`bad size for --${name}: ${JSON.stringify(text)}; write 100k or 1.5M`);
   return Number(number) * factor;
 }
-
-/** The part after the last slash; a slash at the end is ignored. */
-const lastPart = (name: string): string => name.replace(/\/$/, '').replace(/^.*\//s, '');
 
 export const findKeysCommand = defineCommand({
   name: 'find',
@@ -55,30 +52,20 @@ export const findKeysCommand = defineCommand({
   argsMax: 1,
   async run(inv) {
     const { flags } = inv;
-    const pattern = flags.given('name') ? flags.string('name') : undefined;
-    const tokens = pattern === undefined ? undefined : parseGlob(pattern);
-    const text = flags.given('value') ? Buffer.from(argumentToBytes(flags.string('value'))) : undefined;
+    const name = flags.given('name') ? createNameMatcher('glob', { text: flags.string('name') }) : undefined;
+    const matchesValue = flags.given('value') ? createValueMatcher({ text: flags.string('value') }) : undefined;
     const larger = flags.given('larger') ? parseByteSizeFlag('larger', flags.string('larger')) : -1;
     const prefix = argumentToBytes(inv.args[0] ?? '');
-    // As in find(1), a pattern without slashes is matched against the last segment of the key.
-    const isForPart = pattern !== undefined && !pattern.includes('/');
-    const start = pattern === undefined || isForPart ? prefix : utf8Bytes(globLiteralPrefix(pattern));
-    const isCalledSo = (name: string): boolean =>
-      tokens === undefined || matchesGlob(tokens, name) || (isForPart && matchesGlob(tokens, lastPart(name)));
     // Limit the search to the pattern's literal prefix if that narrows the given prefix.
-    const range = prefixRange(
-      start.length > prefix.length && Buffer.from(start).subarray(0, prefix.length).equals(prefix) ? start : prefix,
-    );
-    const keysOnly = text === undefined && larger < 0;
+    const range = prefixRange(name !== undefined && hasPrefix(name.prefix, prefix) ? name.prefix : prefix);
+    const keysOnly = matchesValue === undefined && larger < 0;
     const client = await inv.client();
     const { printsJson } = inv;
     const checkNeighbour = createNeighbourCheck(inv, prefix);
     const out = new BufferedStdout();
     for await (const { kvs } of readRangeInParts({ client, timeoutMs: inv.commandTimeoutMs }, { ...range, keysOnly }))
       for (const { key, value } of kvs) {
-        if (!isCalledSo(bytesToArgument(key))) continue;
-        if (value.length <= larger) continue;
-        if (text !== undefined && Buffer.from(value.buffer, value.byteOffset, value.length).indexOf(text) < 0) continue;
+        if (name?.matches(key) === false || value.length <= larger || matchesValue?.(value) === false) continue;
         checkNeighbour(key);
         if (printsJson) await inv.printResult(encodeBytesField('key', key), '');
         else {

@@ -1,8 +1,7 @@
 /** Searches keys, and optionally values, and streams the matches. */
-import { isUnboundedRangeEnd, prefixEnd, utf8Bytes, utf8Text } from '../../base/bytes.ts';
-import type { KeyValue } from '../../api/gen/mvccpb.ts';
+import { isUnboundedRangeEnd, emptyBytes, prefixEnd, utf8Text } from '../../base/bytes.ts';
 import { mergeOverlappingRanges, toKeyMetadata, parseWireRange, type WireRange } from '../bytes.ts';
-import { globLiteralPrefix, matchesGlob, parseGlob } from '../../base/text/glob.ts';
+import { createNameMatcher, createValueMatcher } from '../../bulk/key-search.ts';
 import { yieldToEventLoop } from '../../base/slicing/time-slices.ts';
 import type { KeyMetadata, SearchQuery } from '../protocol.ts';
 import { readRangePages } from '../reads.ts';
@@ -16,39 +15,17 @@ const rangesMax = 1_000;
 /** Number of context characters sent before and after a match in a value. */
 const contextChars = 40;
 
-type Matcher = (kv: KeyValue) => { readonly excerpt?: string; readonly secret?: true } | undefined;
-
-function compileMatcher(query: SearchQuery): Matcher {
-  const { ignoreCase, kind } = query;
-  const fold = (text: string): string => (ignoreCase ? text.toLowerCase() : text);
-  const wanted = fold(query.text);
-  const inKey = ((): ((key: string) => boolean) => {
-    switch (kind) {
-      case 'prefix':
-        return (key) => key.startsWith(wanted);
-      case 'glob': {
-        const tokens = parseGlob(wanted);
-        return (key) => matchesGlob(tokens, key);
-      }
-      case 'contains':
-        return (key) => key.includes(wanted);
-    }
-  })();
-  return (kv) => {
-    if (inKey(fold(utf8Text(kv.key)))) return {};
-    if (!query.values) return undefined;
-    const value = utf8Text(kv.value);
-    const at = fold(value).indexOf(wanted);
-    if (at < 0) return undefined;
-    const excerpt = value.slice(Math.max(0, at - contextChars), at + wanted.length + contextChars);
-    return (maskSecrets('', value) as string).includes(excerpt) ? { excerpt } : { excerpt, secret: true };
-  };
+/** The text around the first match in a value. */
+function excerptValue(bytes: Uint8Array, { text, ignoreCase }: SearchQuery): { excerpt: string; secret?: true } {
+  const value = utf8Text(bytes);
+  const at = ignoreCase ? value.toLowerCase().indexOf(text.toLowerCase()) : value.indexOf(text);
+  const excerpt = value.slice(Math.max(0, at - contextChars), at + text.length + contextChars);
+  return (maskSecrets('', value) as string).includes(excerpt) ? { excerpt } : { excerpt, secret: true };
 }
 
-/** The part of a range in which matching keys can be. */
-function narrowRange(range: WireRange, prefix: string): WireRange {
-  if (prefix === '' || range.rangeEnd.length === 0) return range;
-  const key = utf8Bytes(prefix);
+/** The part of a range whose keys have the prefix `key`. */
+function narrowRange(range: WireRange, key: Uint8Array): WireRange {
+  if (key.length === 0 || range.rangeEnd.length === 0) return range;
   const end = prefixEnd(key);
   return {
     key: Buffer.compare(key, range.key) > 0 ? key : range.key,
@@ -72,13 +49,13 @@ export async function handleSearch({
     text,
     kind: params.kind === 'prefix' || params.kind === 'glob' ? params.kind : 'contains',
   };
-  const { kind, values, ignoreCase } = query;
-  const prefix = values || ignoreCase || kind === 'contains' ? '' : kind === 'glob' ? globLiteralPrefix(text) : text;
+  const { values } = query;
+  const name = createNameMatcher(query.kind, query);
+  const matchesValue = createValueMatcher(query);
   const ranges = mergeOverlappingRanges(requireArrayField(params.ranges, 'ranges', rangesMax).map(parseWireRange))
-    .map((range) => narrowRange(range, prefix))
+    .map((range) => narrowRange(range, values ? emptyBytes : name.prefix))
     // Servers refuse a range that ends before it begins.
     .filter(({ key, rangeEnd }) => rangeEnd.length === 0 || rangeEnd[0] === 0 || Buffer.compare(key, rangeEnd) < 0);
-  const test = compileMatcher(query);
   let scanned = 0;
   let before = 0;
   let shown = 0;
@@ -89,9 +66,9 @@ export async function handleSearch({
       const found: (KeyMetadata & { readonly excerpt?: string })[] = [];
       for (const kv of kvs) {
         scanned++;
-        const match = test(kv);
-        if (match === undefined) continue;
-        found.push({ ...toKeyMetadata(kv), ...match });
+        if (name.matches(kv.key)) found.push(toKeyMetadata(kv));
+        else if (values && matchesValue(kv.value))
+          found.push({ ...toKeyMetadata(kv), ...excerptValue(kv.value, query) });
         if (shown + found.length >= matchesMax) {
           await send({ found, scanned, total: before + total, end: 'full' });
           return undefined;
