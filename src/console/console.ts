@@ -43,7 +43,7 @@ import { handleChangeFeed } from './methods/feed.ts';
 import { handleMetrics } from './methods/metrics.ts';
 import { handleCountKeys, handleListPrefix } from './methods/prefixes.ts';
 import { handleKeyHistory } from './methods/history.ts';
-import { handleGetKey, handleLeaseTtl, handleSaveKey, handleMayReuseLease } from './methods/keys.ts';
+import { handleGetKey, handleLeaseTtl, handleSaveKey, handleSetExpiry, handleMayReuseLease } from './methods/keys.ts';
 import { handleKeyRowDetails, handleKeyRows } from './methods/key-rows.ts';
 import { handleListLeases, handleListLocks } from './methods/leases.ts';
 import { handleAdminOperation } from './methods/operations.ts';
@@ -118,6 +118,7 @@ const methods: { readonly [M in Exclude<ConsoleMethodName, 'me' | 'ticket'>]: Me
   left: handleLeaseTtl,
   mayReuseLease: handleMayReuseLease,
   save: handleSaveKey,
+  setExpiry: handleSetExpiry,
   plan: handlePlanBatch,
   carryOut: handleApplyBatch,
   stop: handleStopBatch,

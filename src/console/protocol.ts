@@ -10,7 +10,7 @@ export type {
 } from '../client/health/cluster-health.ts';
 
 /** Methods that change something. A read-only console refuses them. */
-export const mutatingMethods: ReadonlySet<string> = new Set(['save', 'carryOut', 'operate', 'administer']);
+export const mutatingMethods: ReadonlySet<string> = new Set(['save', 'setExpiry', 'carryOut', 'operate', 'administer']);
 
 /** Methods that are rejected when the console is connected to a different cluster than the page shows. */
 export const clusterBoundMethods: ReadonlySet<string> = new Set([...mutatingMethods, 'ticket']);
@@ -390,6 +390,7 @@ export type PlanNote =
   | 'leased'
   | 'exists'
   | 'hasLease'
+  | 'losesLease'
   | 'storedAsEnv';
 
 export interface KeyDiff {
@@ -513,6 +514,8 @@ export interface ConsoleMethods {
       readonly total: number;
       readonly next?: JsonBytes | undefined;
       readonly ttls: LeaseTtls;
+      /** No row is older than this revision. */
+      readonly revision: number;
     };
   };
   /**
@@ -560,6 +563,11 @@ export interface ConsoleMethods {
       readonly lease?: string | undefined;
     };
     answer: { readonly saved: boolean; readonly revision: number; readonly pair?: JsonKeyValue | undefined };
+  };
+  /** Like `save`, but keeps the value. Needs either `ttl` or `lease`. */
+  setExpiry: {
+    params: Omit<ConsoleParams<'save'>, 'value'>;
+    answer: ConsoleResponse<'save'>;
   };
   /** Whether a restored key can get its former lease again, as with `undelete`. */
   mayReuseLease: { params: { readonly lease: string }; answer: { readonly isReusable: boolean } };

@@ -103,6 +103,8 @@ export interface KeyValuePage {
   readonly kvs: readonly KeyValue[];
   /** The number of keys in the whole range when the read began. */
   readonly total: number;
+  /** The revision at which the page was read. */
+  readonly revision: number;
 }
 
 /**
@@ -130,5 +132,5 @@ export async function* readRangePages(
   const first = { ...range, keysOnly, limit: pageKeysMin };
   let total: number | undefined;
   for await (const { kvs, count } of readPages({ call }, first, { signal }, { pageBytes, pageKeysMax }))
-    yield { kvs, total: (total ??= count) };
+    yield { kvs, total: (total ??= count), revision };
 }

@@ -39,7 +39,7 @@ export async function handleKeyRows({
   const limit = Math.min(rowsMax, requireUintField(params.limit, 'the limit'));
   const rows: KeyRow[] = [];
   const leases = new Set<string>();
-  let [total, bytes] = [0, 0];
+  let [total, bytes, revision] = [0, 0, 0];
   let last: Uint8Array | undefined;
   const isFull = (): boolean => rows.length >= limit || bytes >= valueBytesMax || leases.size >= leasesMax;
   for (const range of ranges) {
@@ -50,6 +50,7 @@ export async function handleKeyRows({
     const before = total;
     for await (const page of readRangePages(access, range, { keysOnly: false, signal })) {
       total = before + page.total;
+      revision ||= page.revision;
       for (const kv of page.kvs) {
         if (isFull()) break;
         rows.push(toKeyRow(kv));
@@ -61,7 +62,7 @@ export async function handleKeyRows({
     }
   }
   const next = last !== undefined && rows.length < total ? toJsonBytes(keyAfter(last)) : undefined;
-  return { rows, total, next, ttls: await fetchTtls(access, leases, signal) };
+  return { rows, total, next, revision, ttls: await fetchTtls(access, leases, signal) };
 }
 
 function toKeyRow({ key, value, modRevision, lease }: KeyValue): KeyRow {

@@ -11,6 +11,7 @@ import { detectValueKind } from '../values.ts';
 import type { ConsoleResponse } from '../protocol.ts';
 import { requireUintField, type ConsoleRequest } from './request.ts';
 import { failFastWithoutLeader } from './cluster-health.ts';
+import { classifyLockKey } from '../../bulk/lock-key.ts';
 import { LeaseReuseChecker } from '../../bulk/undo.ts';
 
 export async function handleGetKey({ access, params, signal }: ConsoleRequest<'key'>): Promise<ConsoleResponse<'key'>> {
@@ -56,10 +57,35 @@ export async function handleMayReuseLease(
 }
 
 export async function handleSaveKey(request: ConsoleRequest<'save'>): Promise<ConsoleResponse<'save'>> {
+  return writeIfUnmodified(request, { value: parseJsonBytes(request.params.value, 'the value') });
+}
+
+/** Attaches a key to a new lease, an existing one or none. Its former lease stays, with its other keys. */
+export async function handleSetExpiry(request: ConsoleRequest<'setExpiry'>): Promise<ConsoleResponse<'setExpiry'>> {
+  const { access, params } = request;
+  if (params.ttl === 0 || (params.ttl === undefined) === (params.lease === undefined))
+    throw new BadRequest('give either a TTL of at least 1 second, or a lease');
+  const key = parseJsonBytes(params.key, 'the key');
+  const { kvs, header } = await access.client.call(KV.range, { key }, { timeoutMs: clusterCallTimeoutMs });
+  const [kv] = kvs;
+  if (kv === undefined || kv.modRevision !== params.expected)
+    return { saved: false, revision: header?.revision ?? 0, pair: kv && toJsonKeyValue(kv) };
+  if (classifyLockKey(kv) !== undefined)
+    throw new BadRequest(
+      'nothing was written: this key is named after its lease, like the key of a lock or an election. With another lease it could block other clients, or expire while its holder still works',
+    );
+  return writeIfUnmodified(request, { ignoreValue: true });
+}
+
+type WriteRequest = ConsoleRequest<'save' | 'setExpiry'>;
+
+async function writeIfUnmodified(
+  request: WriteRequest,
+  content: { readonly value: Uint8Array } | { readonly ignoreValue: true },
+): Promise<ConsoleResponse<'save'>> {
   const { access, params } = request;
   const name = parseJsonBytes(params.key, 'the key');
   if (name.length === 0) throw new BadRequest('the key must not be empty');
-  const value = parseJsonBytes(params.value, 'the value');
   const expected = requireUintField(params.expected, 'the expected revision');
   const { client } = access;
   const options = { timeoutMs: clusterCallTimeoutMs };
@@ -75,7 +101,7 @@ export async function handleSaveKey(request: ConsoleRequest<'save'>): Promise<Co
     const { succeeded, header, responses } = await client
       .txn()
       .if(compare.modRevision(name, '=', expected))
-      .then(op.put(name, value, keepsLease ? { ignoreLease: true } : { lease }))
+      .then({ requestPut: { key: name, ...content, ...(keepsLease ? { ignoreLease: true } : { lease }) } })
       .else(op.get(name))
       .commit(options);
     saved = succeeded;
@@ -99,7 +125,7 @@ export async function handleSaveKey(request: ConsoleRequest<'save'>): Promise<Co
  * Adds a single-key write to the user's list of recent changes. The list holds jobs, so the write is recorded as a
  * completed job that was planned at the revision just before `written`.
  */
-function recordSave({ access, params, clock, cluster, runs }: ConsoleRequest<'save'>, written: number): void {
+function recordSave({ access, params, clock, cluster, runs }: WriteRequest, written: number): void {
   const [batch, revision] = [{ what: 'put', key: params.key } as const, written - 1];
   const spec = { id: randomUUID(), user: effectiveUserName(access), plan: planId(batch, revision), batch, revision };
   const job = runs.jobs.addDone({ ...spec, cluster, time: clock.wall(), ranges: parseBatch(batch).writes });

@@ -246,6 +246,18 @@ export const englishTexts = {
     noLease: 'A lease is a hexadecimal number: see Leases & locks.',
   },
 
+  expiry: {
+    menu: 'Change TTL…',
+    title: 'Change TTL',
+    unleased: 'This key has no TTL.',
+    leased: (lease: string) =>
+      `This key has the lease ${lease}. After the change, renewing that lease no longer keeps this key. Its other keys are not affected.`,
+    conflict: (rev: number) =>
+      `Somebody changed this key at revision ${rev}. Nothing was written. Changes to its value:`,
+    deleted: 'This key no longer exists: its lease expired, or somebody deleted it. Nothing was written.',
+    saveAnyway: 'Save anyway',
+  },
+
   history: {
     about: 'Choose a revision to see what it changed.',
     seenTimes: 'etcd stores neither the time of a change nor its user: times are those that this page saw.',
@@ -510,6 +522,7 @@ export const englishTexts = {
       keepsLease: (n: number) => `Keeps the current lease of ${plural(n, 'key')}: the earlier lease cannot be used.`,
       leased: (n: number) => `Deletes ${plural(n, 'key')} with a live lease, which a running program may depend on.`,
       exists: (n: number) => `Skips ${plural(n, 'existing key')} with another value.`,
+      losesLease: (n: number) => `Removes the lease of ${plural(n, 'key')}, which will then stay until deleted.`,
       storedAsEnv: (n: number) =>
         `Keeps ${plural(n, 'value')} matching the file read as .env. For Java's reading, use tsetcd import --format properties.`,
       hasLease: (n: number) =>

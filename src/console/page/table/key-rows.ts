@@ -37,6 +37,8 @@ export function useKeyRows(ranges: readonly AccessRange[], feed: ChangeFeedClien
   const [error, setError] = useState<Error>();
   const [round, setRound] = useState(0);
   const [isChanged, setChanged] = useState(false);
+  /** The revision after which the feed has reported changes, if it opened after the table and that is not handled yet. */
+  const [feedStart, setFeedStart] = useState<number>();
   const before = state?.round === round ? state.loaded : undefined;
   const from: JsonBytes | undefined =
     before === undefined ? '' : before.rows.length < Math.min(needed, tableRowsMax) ? before.next : undefined;
@@ -51,13 +53,14 @@ export function useKeyRows(ranges: readonly AccessRange[], feed: ChangeFeedClien
     const limit = before === undefined ? firstPageRows : Math.min(pageRows, tableRowsMax - earlier.length);
     setError(undefined);
     callConsoleApi('rows', { ranges: clipRanges(ranges, { start: from }), limit }, stop.signal).then(
-      ({ rows, total, next, ttls }) =>
+      ({ rows, total, next, ttls, revision }) =>
         setState({
           round,
           loaded: {
             rows: earlier.concat(rows),
             total: earlier.length + total,
             next,
+            revision: before?.revision ?? revision,
             ttls: { ...before?.ttls, ...ttls },
           },
         }),
@@ -67,13 +70,22 @@ export function useKeyRows(ranges: readonly AccessRange[], feed: ChangeFeedClien
   }, [round, JSON.stringify(from)]);
   const isSmall = state !== undefined && state.loaded.next === undefined && state.loaded.total <= firstPageRows;
   useLayoutEffect(() => {
-    let heard = feed.revision ?? Infinity;
+    let heard = feed.revision;
     return feed.listen(({ changes, skipped, from: start = 0, revision }) => {
+      if (heard === undefined) setFeedStart(start);
       // Also mark the table as changed after a gap in the feed, since missed changes are not resent.
-      if (skipped > 0 || start > heard || changes.some(({ key }) => isKeyInAccessRanges(key, ranges))) setChanged(true);
+      if (skipped > 0 || start > (heard ?? start) || changes.some(({ key }) => isKeyInAccessRanges(key, ranges)))
+        setChanged(true);
       heard = revision;
     });
   }, [feed]);
+  // Changes between the read and the feed's start are never reported. On a busy cluster there usually are some, so even a
+  // large table reloads, instead of opening with a notice.
+  useEffect(() => {
+    if (feedStart === undefined || before === undefined) return;
+    setFeedStart(undefined);
+    if (before.revision < feedStart) reload();
+  }, [feedStart, before]);
   useEffect(() => {
     if (error === undefined && !(isChanged && isSmall && before !== undefined)) return undefined;
     const timer = setTimeout(reload, error === undefined ? refreshMs : retryMs);

@@ -1,4 +1,4 @@
-/** Asks how long a new key is kept: until it is deleted, for a time, or as long as a lease. */
+/** Asks how long a key is kept: until it is deleted, for a time, or as long as a lease. */
 import type { JSX } from 'preact';
 import type { ConsoleParams } from '../../protocol.ts';
 import { Input, Select } from '../controls.tsx';

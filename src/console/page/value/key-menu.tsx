@@ -5,6 +5,7 @@ import { type ConsoleParams, type JsonBytes, type JsonKeyValue, consoleRequestBy
 import { KeyActionContext } from '../batch/key-actions.tsx';
 import { encodeJsonBytes, formatByteSize } from '../bytes.ts';
 import { MenuButton, type MenuItem } from '../menu.tsx';
+import { ExpiryDialog } from './expiry-dialog.tsx';
 import { WriteReview } from './write-review.tsx';
 import { startDownload } from '../api-client.ts';
 import { Dialog, Notice } from '../components.tsx';
@@ -36,6 +37,8 @@ export function KeyMenu({ name, pair, readOnly, onWritten }: KeyMenuProps): JSX.
   const { start } = useContext(KeyActionContext);
   const input = useRef<HTMLInputElement>(null);
   const [file, setFile] = useState<ChosenFile>();
+  /** The pair whose TTL is being changed, as the user saw it. */
+  const [expiring, setExpiring] = useState<JsonKeyValue>();
   const read = async (): Promise<void> => {
     const [chosen] = input.current?.files ?? [];
     if (chosen === undefined) return;
@@ -56,6 +59,7 @@ export function KeyMenu({ name, pair, readOnly, onWritten }: KeyMenuProps): JSX.
   if (!readOnly) items.push({ label: t.key.upload, run: () => input.current?.click() });
   if (!readOnly && pair !== undefined)
     items.push(
+      { label: t.expiry.menu, run: () => setExpiring(pair) },
       { label: t.tree.copy, run: () => start({ what: 'copy', from: name, one: true }) },
       { label: t.tree.move, run: () => start({ what: 'move', from: name, one: true }) },
     );
@@ -63,6 +67,15 @@ export function KeyMenu({ name, pair, readOnly, onWritten }: KeyMenuProps): JSX.
     <>
       {items.length > 0 && <MenuButton label={t.key.more} items={items} />}
       <input ref={input} type="file" hidden aria-label={t.key.upload} onChange={() => void read()} />
+      {expiring !== undefined && (
+        <ExpiryDialog
+          pair={expiring}
+          onClose={() => {
+            setExpiring(undefined);
+            onWritten();
+          }}
+        />
+      )}
       {file !== undefined && (
         <Dialog wide title={file.title} onClose={close}>
           {file.value === undefined ? (
