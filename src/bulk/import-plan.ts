@@ -20,10 +20,14 @@ export function chooseImportAction(entry: FileKeyValue, now: KeyValue | undefine
   if (now === undefined) return 'create';
   // If the existing key has a lease but the file's does not, rewrite it even with an equal value, or it would
   // eventually expire.
-  const expires = overwrite && now.lease !== 0n && entry.lease === 0n;
+  const expires = overwrite && removesLease(now, entry.lease);
   if (equalBytes(now.value, entry.value) && !expires) return 'unchanged';
   return overwrite ? 'change' : 'conflict';
 }
+
+/** Whether writing a key with `lease` makes a key that would have expired permanent. */
+export const removesLease = (now: KeyValue | undefined, lease: bigint): boolean =>
+  now !== undefined && now.lease !== 0n && lease === 0n;
 
 /** @param onProgress  called with the number of bytes that were read */
 export async function* readImportBatches(

@@ -5,6 +5,9 @@ import type { PlannedChange } from './planned-change.ts';
 /** The default of `--max-request-bytes`, less the other fields of a guarded write. */
 const usualBytesMax = 1.5 * 1024 * 1024 - 64;
 
+/** A preview names at most this many oversized values. */
+export const sizeWarningsMax = 20;
+
 type SizedChange = Pick<PlannedChange, 'key' | 'bytes'>;
 
 /** The key counts twice, since it is also in the condition. */

@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import type { KeyValue } from '../api/gen/mvccpb.ts';
-import { bytesToLatin1, compareBytes, emptyBytes, hasPrefix, prefixEnd, utf8Bytes } from '../base/bytes.ts';
+import { bytesToLatin1, compareBytes, emptyBytes, equalBytes, hasPrefix, prefixEnd, utf8Bytes } from '../base/bytes.ts';
 import { yieldToEventLoop } from '../base/slicing/time-slices.ts';
 import type { SortedKeyValues } from '../bulk/key-value-diff.ts';
 import { addLeases } from '../bulk/key-leases.ts';
@@ -32,7 +32,6 @@ import { readRangePages } from './reads.ts';
 import type { KeyValueFile } from '../bulk/formats/key-value-file.ts';
 import { checkKeys, createNeighbourDetector, createSlashDetector } from '../bulk/prefix-checks.ts';
 import { ListLeftovers } from '../bulk/list-leftovers.ts';
-import { describeOversized, isOversized } from '../bulk/value-size.ts';
 
 /** Maximum number of ranges in one request. */
 const rangesMax = 10_000;
@@ -113,12 +112,16 @@ function parseDeletion(batch: DeleteBatch): BatchPlanner {
     ]),
   );
   async function* plan(context: PlanContext): AsyncGenerator<ReversibleChange, void> {
-    for (const range of ranges)
+    for (const range of ranges) {
+      const prefix = equalBytes(range.rangeEnd, prefixEnd(range.key)) ? range.key : emptyBytes;
+      const checkNeighbour = createNeighbourDetector(prefix, (warning) => context.onWarning?.(warning));
       for await (const kv of readKeyValues(context, range, context.keysOnly)) {
+        checkNeighbour(kv.key);
         if (isLockKey(kv)) context.onNote?.('deletesLock');
         const guard = modRevisionGuard(kv.key, seen.get(bytesToLatin1(kv.key)) ?? kv.modRevision);
         yield { ...planWrite(kv.key, kv), compare: [guard] };
       }
+    }
   }
   return { identity: [batch.ranges, batch.seen ?? []], reads: ranges, writes: ranges, plan };
 }
@@ -191,7 +194,7 @@ function parseImport(batch: ImportBatch): BatchPlanner {
     const content = parseJsonBytes(batch.content, 'the file');
     if (content.length > importFileBytesMax) throw new BadRequest('the file is too large: use tsetcd import');
     const { openKeyValueFile } = await import('../bulk/formats/key-value-file.ts');
-    const { chooseImportAction, readImportBatches, checkImportFile, replaceKeyPrefix } =
+    const { chooseImportAction, readImportBatches, checkImportFile, removesLease, replaceKeyPrefix } =
       await import('../bulk/import-plan.ts');
     const reader = new BatchedKeyReader(createCaller(context), context.revision);
     const file = await openKeyValueFile(
@@ -200,7 +203,7 @@ function parseImport(batch: ImportBatch): BatchPlanner {
       undefined,
       {
         read: async (key) => (await reader.find([Buffer.concat([to, key])]))[0]?.value,
-        warn: () => context.onNote?.('storedAsEnv'),
+        warn: (text, kind) => (kind === undefined ? context.onWarning?.(text) : context.onNote?.(kind)),
       },
       { flatten },
     );
@@ -223,9 +226,8 @@ function parseImport(batch: ImportBatch): BatchPlanner {
           else if (now !== undefined && isLockKey(now)) context.onNote?.('lock');
           else if (entry.lease !== 0n) context.onNote?.(classifyLockKey(entry) === 'lock' ? 'lock' : 'hasLease');
           else {
-            const change = planWrite(entry.key, now, { value: entry.value });
-            if (isOversized(change)) context.onWarning?.(describeOversized(change));
-            yield change;
+            if (removesLease(now, 0n)) context.onNote?.('losesLease');
+            yield planWrite(entry.key, now, { value: entry.value });
           }
         }
       }

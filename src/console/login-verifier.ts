@@ -82,13 +82,14 @@ export class LoginVerifier {
   /**
    * Detects whether authentication is enabled, by reading a key anonymously. With authentication enabled, a member
    * rejects the read immediately, even without a leader. A successful read is inconclusive, since a client certificate
-   * may identify a user. Then the cluster is asked, which needs a quorum. While authentication is enabled, that is
-   * `AuthStatus`. Otherwise it is a login with an empty name, which adds no raft entry, but would be logged as failed.
+   * may identify a user. Then the cluster is asked, which needs a quorum. That is `AuthStatus`, unless
+   * authentication was last found disabled. Then it is a login with an empty name, which adds no raft entry, but would
+   * be logged as failed if authentication were enabled.
    */
   async #probeAuthEnabled(): Promise<boolean> {
     try {
       await this.#client.call(KV.range, anyKey, { timeoutMs: clusterCallTimeoutMs });
-      const status = this.#known?.users === true ? await this.#fetchAuthStatus() : undefined;
+      const status = this.#known?.users === false ? undefined : await this.#fetchAuthStatus();
       if (status !== undefined) return this.#cacheAuthEnabled(status.enabled);
       return (await this.tokenFor({ name: '', password: '' })) !== undefined;
     } catch (error) {

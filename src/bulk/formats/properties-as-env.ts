@@ -15,7 +15,8 @@ import type { PositionedKeyValue } from './records.ts';
 /** The cluster to which a file will be written. */
 export interface StoredValues {
   read(key: Uint8Array): Promise<Uint8Array | undefined>;
-  warn(text: string): void;
+  /** @param kind  set for a value that is kept, whose warning advises flags of the commands */
+  warn(text: string, kind?: 'storedAsEnv'): void;
 }
 
 /** Finds the entries whose stored value is the `.env` reading and not Java's, in file order, and warns about each. */
@@ -45,6 +46,7 @@ export async function findStoredAsEnv(
       kept.push(pair);
       stored.warn(
         `${name}:${pair.line}: ${quoteIfUnprintable(key)} keeps its stored value, which matches this line as a .env file, but not as Java reads it; decide with --format properties or --format env`,
+        'storedAsEnv',
       );
     }
   } catch (error) {

@@ -1,6 +1,6 @@
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { planWrite } from '../../bulk/planned-change.ts';
-import { chooseImportAction, type ImportAction, readImportBatches } from '../../bulk/import-plan.ts';
+import { chooseImportAction, type ImportAction, readImportBatches, removesLease } from '../../bulk/import-plan.ts';
 import { BatchedKeyReader } from '../../bulk/txn-splitter.ts';
 import { confirmationFlags, requiredConfirmationPrompt, promptYesNo, writePrompt } from '../cli/terminal/confirm.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
@@ -86,6 +86,7 @@ class ImportPlan {
         `${quoteIfUnprintable(key)} had a lease, but the file does not give its TTL: --leases=none writes such keys without one, --leases=skip leaves them out`,
       );
     if (lease !== 0n && !this.leases.has(lease)) this.leases.set(lease, ttlSeconds ?? 0);
+    if (removesLease(now, lease)) this.notes.add('losesLease');
     this.plan.add(planWrite(key, now, { value, lease }));
   }
 

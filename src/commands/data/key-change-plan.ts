@@ -9,13 +9,12 @@ import type { PlannedChange } from '../../bulk/planned-change.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
 import { openAnonymousTempFile } from '../../host/disk/anonymous-file.ts';
-import { describeOversized, isOversized } from '../../bulk/value-size.ts';
+import { describeOversized, isOversized, sizeWarningsMax } from '../../bulk/value-size.ts';
 
 /** Maximum number of bytes of a plan in memory; the rest goes to a temporary file. */
 const inMemoryBytesMax = 64 * 1024 * 1024;
 /** Memory that a change takes in addition to its key and value, bytes. */
 const changeBytes = 1024;
-const sizeWarningsMax = 20;
 
 export class KeyChangePlan {
   readonly counts: Partial<Record<PlannedChange['sign'], number>> = {};

@@ -1,4 +1,5 @@
 import { protectedContextForFlags } from '../cli/connection/contexts.ts';
+import { findProtectedByMemberUrls } from '../cli/terminal/confirm.ts';
 import { badArgsError, CommandError } from '../process/exit.ts';
 import { parseTcpAddress } from '../process/daemon.ts';
 import { writeStderr } from '../process/output.ts';
@@ -84,7 +85,7 @@ export const uiCommand = defineCommand({
       publicUrl,
       open: flags.bool('open'),
       program: inv.programName,
-      context: findContext(inv),
+      context: await findContext(inv),
       warn: (text) => writeStderr(`${text}\n`),
     });
     await inv.printResult({ url: served.url }, `${served.url}\n`);
@@ -97,14 +98,15 @@ export const uiCommand = defineCommand({
 
 /**
  * Finds the context (a saved set of connection flags) whose name the console shows for the cluster. Prefers a protected
- * context with the same endpoint, then the selected context.
+ * context with the address of one of its members, then the selected context.
  */
-function findContext({ flags, program }: CommandInvocation): ConsoleContext | undefined {
+async function findContext(inv: CommandInvocation): Promise<ConsoleContext | undefined> {
+  const { flags, program } = inv;
   try {
-    const name = protectedContextForFlags(flags, program.env);
+    const name = protectedContextForFlags(flags, program.env) ?? (await findProtectedByMemberUrls(inv));
     if (name !== undefined) return { name, protected: true };
   } catch (error) {
-    // An unreadable contexts file is not fatal, since the console can work with explicit endpoints.
+    // Neither an unreadable contexts file nor an unreachable cluster is fatal: the console can still start.
     if (!(error instanceof CommandError)) throw error;
     writeStderr(`cannot tell whether the cluster is protected: ${error.message}\n`);
   }

@@ -9,6 +9,7 @@ import { GuardedChangeWriter } from '../../bulk/guarded-writer.ts';
 import type { KeyConflict, ReversibleChange } from '../../bulk/planned-change.ts';
 import type { RpcCaller } from '../../bulk/txn-splitter.ts';
 import { invertPlan } from '../../bulk/undo.ts';
+import { describeOversized, isOversized, sizeWarningsMax } from '../../bulk/value-size.ts';
 import { clusterCallTimeoutMs, effectiveUserName } from '../access.ts';
 import { listSentChanges, parseBatch, planId } from '../batch-plans.ts';
 import { type BatchRun, rangesOverlap } from '../batch-runs.ts';
@@ -53,6 +54,7 @@ export async function handlePlanBatch(request: ConsoleRequest<'plan'>): Promise<
   const diffs = params.withDiff === true ? new KeyDiffCollector() : undefined;
   const warnings: string[] = [];
   const onWarning = (warning: string): void => void warnings.push(warning);
+  let oversized = 0;
   const context = { access, clock, signal, revision, keysOnly: diffs === undefined, onNote, onWarning };
   for await (const change of planner.plan(context)) {
     if (change.sign === '!') {
@@ -60,6 +62,7 @@ export async function handlePlanBatch(request: ConsoleRequest<'plan'>): Promise<
       continue;
     }
     if (++plan.total <= namedMax) plan.keys.push(toJsonBytes(movedKeyName(params, change.key)));
+    if (isOversized(change) && ++oversized <= sizeWarningsMax) onWarning(describeOversized(change));
     diffs?.addChange(change);
   }
   return { ...plan, notes, warnings: warnings.length > 0 ? warnings : undefined, diff: diffs?.list };

@@ -1,4 +1,5 @@
 /** Gathers the facts for the safety rules of an administrative operation, which the commands apply too. */
+import { describeUnusablePeerUrls, findMemberUrlRefusal, normalizeMemberUrl } from '../../base/text/member-url.ts';
 import { checkLeaseRevocation } from '../../bulk/lock-key.ts';
 import { checkCluster } from '../../client/health/cluster-check.ts';
 import { isGrpcProxyMemberList } from '../../client/health/member-list.ts';
@@ -16,16 +17,27 @@ import { Cluster } from '../../api/gen/methods.ts';
 import { clusterCallTimeoutMs } from '../access.ts';
 import { parseHexIdField } from '../bytes.ts';
 import type { OperationCheck } from '../protocol.ts';
-import type { ConsoleRequest } from './request.ts';
+import { type ConsoleRequest, requireArrayField, requireStringField } from './request.ts';
 
 type CheckRequest = Pick<ConsoleRequest<'checkOperation'>, 'access' | 'clock' | 'params'>;
 const callOptions = { timeoutMs: clusterCallTimeoutMs };
+const urlsMax = 100;
+
+/** @throws BadRequest */
+export const parsePeerUrls = (urls: unknown): string[] =>
+  requireArrayField(urls, 'peer URLs', urlsMax).map((url) => normalizeMemberUrl(requireStringField(url, 'a peer URL')));
 
 export async function handleCheckOperation(request: CheckRequest): Promise<OperationCheck> {
   const { access, params } = request;
   switch (params.what) {
-    case 'add-member':
-      return params.learner ? {} : checkMembership(request, { what: 'add', learner: false });
+    case 'add-member': {
+      const check = params.learner ? {} : await checkMembership(request, { what: 'add', learner: false });
+      // The user may still be typing a URL that the cluster would refuse.
+      const accepted = parsePeerUrls(params.peerUrls).filter((url) => findMemberUrlRefusal(url) === undefined);
+      const warnings = describeUnusablePeerUrls(accepted).map((problem) => `the peer URL ${problem}`);
+      if (check.warning !== undefined) warnings.push(check.warning);
+      return warnings.length === 0 ? check : { ...check, warning: warnings.join('; ') };
+    }
     case 'promote-member':
       return checkMembership(request, { what: 'promote', id: parseHexIdField(params.member, 'the member') });
     case 'remove-member':

@@ -2,6 +2,7 @@
 import { AlarmRequest_AlarmAction as AlarmAction, AlarmType } from '../../api/gen/etcdserverpb.ts';
 import { Cluster, KV, Maintenance } from '../../api/gen/methods.ts';
 import { RpcError } from '../../api/status.ts';
+import { findMemberUrlRefusal } from '../../base/text/member-url.ts';
 import type { Client } from '../../client/client.ts';
 import { clusterCallTimeoutMs, type ClusterAccess } from '../access.ts';
 import { BadRequest, idToHex, parseHexIdField } from '../bytes.ts';
@@ -9,14 +10,13 @@ import type { ConsoleResponse } from '../protocol.ts';
 import { formatNewMemberFlags } from '../start-flags.ts';
 import { fetchMemberList, connectToMember } from './cluster.ts';
 import { revokeLeaseIfUnchanged } from './leases.ts';
-import { requireArrayField, requireUintField, type ConsoleRequest, requireStringField } from './request.ts';
-import { handleCheckOperation } from './operation-checks.ts';
+import { requireUintField, type ConsoleRequest } from './request.ts';
+import { handleCheckOperation, parsePeerUrls } from './operation-checks.ts';
 import { freeSpace } from './space.ts';
 
 /** Timeout of slow operations (defragmentation, physical compaction), ms. */
 const slowMs = 10 * 60_000;
 const soon = { timeoutMs: clusterCallTimeoutMs };
-const urlsMax = 100;
 
 /** The member with this id, and a client of it. @throws BadRequest, RpcError */
 export async function connectToMemberById(
@@ -74,9 +74,9 @@ export async function handleAdminOperation({
       await disarm(client, params.alarm === 'corrupt' ? AlarmType.CORRUPT : AlarmType.NOSPACE);
       return { text: '' };
     case 'add-member': {
-      const peerURLs = requireArrayField(params.peerUrls, 'peer URLs', urlsMax).map((url) =>
-        requireStringField(url, 'a peer URL'),
-      );
+      const peerURLs = parsePeerUrls(params.peerUrls);
+      const invalid = peerURLs.map(findMemberUrlRefusal).find((text) => text !== undefined);
+      if (invalid !== undefined) throw new BadRequest(`nothing was done: ${invalid}`);
       const { member, members } = await client.call(Cluster.memberAdd, { peerURLs, isLearner: params.learner }, soon);
       const lines = members.map(({ ID, name, peerURLs: peerUrls }) => ({ id: idToHex(ID), name, peerUrls }));
       return { text: formatNewMemberFlags({ id: idToHex(member?.ID ?? 0n), name: '', peerUrls: peerURLs }, lines) };

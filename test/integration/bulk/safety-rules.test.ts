@@ -1,15 +1,20 @@
 // Runs each hazard by every route, so that the commands and the console cannot differ in their safety checks.
+import { createHash } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { Cluster, Maintenance } from '../../../src/api/gen/methods.ts';
+import { Auth, Cluster, Maintenance } from '../../../src/api/gen/methods.ts';
+import { errors, RpcError } from '../../../src/api/status.ts';
 import { NetworkClusterAccess } from '../../../src/console/network-access.ts';
 import { checkPermissionText } from '../../../src/console/permission-text.ts';
 import type { AdminOperation, KeyBatchOperation } from '../../../src/console/protocol.ts';
 import { CliFixture, type CliOptions } from '../../support/command-line.ts';
+import { scratch } from '../../support/scratch.ts';
 import { atTestEnd } from '../../support/teardown.ts';
 import { unreachableEndpoint } from '../../support/unreachable-endpoint.ts';
 import { until } from '../../support/wait.mjs';
 import { ScriptedMember } from '../commands/scripted-member.ts';
-import { type ConsoleTestClient, openConsole } from '../console/console-client.ts';
+import { type ConsoleTestClient, openConsole, request } from '../console/console-client.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
 
 let cli: CliFixture;
@@ -38,14 +43,15 @@ async function post(method: string, params: unknown): Promise<string> {
   return (await web.post(method, params, { authorization: `Bearer ${web.served.invite(access)}` })).text;
 }
 async function runBatch(batch: KeyBatchOperation): Promise<string> {
-  const { revision, notes, warnings } = JSON.parse(await post('plan', batch));
+  const { revision, notes, warnings, error } = JSON.parse(await post('plan', batch));
+  if (error !== undefined) return error;
   await post('carryOut', { batch, revision });
   return JSON.stringify([notes, warnings]);
 }
 const transfer = (what: 'copy' | 'move', from: string, to: string): Promise<string> =>
   runBatch({ what, from, to, one: false, overwrite: true });
-const importInConsole = (content: string, prefix: string): Promise<string> =>
-  runBatch({ what: 'import', name: 'keys.json', content, prefix, overwrite: true });
+const importInConsole = (content: string, prefix: string, name = 'keys.json'): Promise<string> =>
+  runBatch({ what: 'import', name, content, prefix, overwrite: true, flatten: name.endsWith('.yaml') });
 async function mirror(): Promise<string> {
   const running = cli.start(['make-mirror', endpoint, '--prefix=a/', '--dest-prefix=b/']);
   await until('the last key to be mirrored', async () => 'b/z' in (await cli.pairs('b/')));
@@ -117,6 +123,11 @@ describe('a key that is named after its lease', () => {
     expect(await cli.pairs('a/')).toEqual({ 'a/z': '1' });
   });
 
+  it("gets a warning before the console's Delete", async () => {
+    await hold('');
+    expect(await runBatch({ what: 'delete', ranges: [{ start: 'a/', end: 'a0' }] })).toContain('"deletesLock":1');
+  });
+
   it('gets a warning before its lease is revoked', async () => {
     await hold('');
     expect(await command(`lease revoke ${lease.toString(16)} --dry-run`)).toContain('does not stop the holder');
@@ -131,6 +142,8 @@ it.each<[string, string, Route]>([
   ["the console's Copy", 'also matches', () => transfer('copy', 'web', 'new')],
   ['rollback', 'also matches', () => command('rollback web --to=1')],
   ["the console's Restore", 'also matches', () => runBatch({ what: 'rollback', prefix: 'web', to: 1 })],
+  ['del', 'also matches', () => command('del web --prefix')],
+  ["the console's Delete", 'also matches', () => runBatch({ what: 'delete', ranges: [{ start: 'web', end: 'wec' }] })],
   ['rename', 'newport', () => command('rename web/ new')],
   ["the console's Rename", 'newport', () => transfer('move', 'web/', 'new')],
   ['import', 'newport', () => command('import --to=new', { stdin: 'port: 1' })],
@@ -152,6 +165,185 @@ it.each([
   await command('role add r');
   expect((await cli.run(['role', 'grant-permission', 'r', 'read', key], { terminal: true })).stderr).toContain(text);
   expect(checkPermissionText(key, '/')).toBe(mistake);
+});
+
+/** Declares a test for each route. */
+const byBothRoutes = (
+  title: string,
+  routes: Record<'command' | 'console', Route>,
+  test: (route: Route) => Promise<void>,
+): void => it.each(Object.entries(routes))(`the %s ${title}`, (_, route) => test(route));
+
+describe.each<{ what: string; content: string; name?: string; stored?: Record<string, string>; text: RegExp }>([
+  {
+    what: 'refuses unchosen profiles',
+    name: 'a.yaml',
+    content: 'a: 1\n---\nspring.config.activate.on-profile: dev\na: 2\n',
+    text: /only to Spring profiles/,
+  },
+  {
+    what: 'refuses a truncated export',
+    content: '{"export":1,"revision":1}\n{"key":"a","value":"1"}\n',
+    text: /truncated/,
+  },
+  {
+    what: 'warns of leftover list items',
+    name: 'a.yaml',
+    content: 'hosts: [a]\n',
+    stored: { 'hosts/0': 'x', 'hosts/1': 'y' },
+    text: /hosts\/1/,
+  },
+  {
+    what: 'warns of base64 that is read as text',
+    content: '{"key":"YXBwL2hvc3Q=","value":"ZGIxLnByb2Q="}',
+    text: /look like base64/,
+  },
+  { what: "skips a mirror's key", content: '{"tsetcd-mirror/promoted":"1"}', text: /state of a mirror|^\[{},null]$/ },
+])('an import $what', ({ content, name, stored, text }) => {
+  const flags = name === undefined ? '' : ' --flatten';
+  const routes = {
+    command: () => command(`import --overwrite${flags}`, { stdin: content }),
+    console: () => importInConsole(content, '', name),
+  };
+  it.each(Object.entries(routes))('in the %s', async (_, route) => {
+    if (stored !== undefined) await cli.put(stored);
+    expect(await route()).toMatch(text);
+    expect(await cli.pairs('tsetcd-mirror/')).toEqual({});
+  });
+});
+
+byBothRoutes(
+  'warns that an import removes a lease',
+  {
+    command: () => command('import --overwrite', { stdin: '{"k":"2"}' }),
+    console: () => importInConsole('{"k":"2"}', ''),
+  },
+  async (route) => {
+    await cli.member.client.put('k', '1', { lease });
+    expect(await route()).toMatch(/1 key to be overwritten without a lease|"losesLease":1/);
+  },
+);
+
+byBothRoutes(
+  'warns that a rename removes a leased key',
+  { command: () => command('rename a/ b/'), console: () => transfer('move', 'a/', 'b/') },
+  async (route) => {
+    await cli.member.client.put('a/k', '1', { lease });
+    expect(await route()).toMatch(/despite an active lease|"leased":1/);
+  },
+);
+
+byBothRoutes(
+  'warns of a value that is too large to copy',
+  {
+    command: () => command(`copy a/ ${'b'.repeat(1000)}/ --dry-run`),
+    console: () => post('plan', { what: 'copy', from: 'a/', to: `${'b'.repeat(1000)}/` }),
+  },
+  async (route) => {
+    await cli.put({ 'a/k': 'x'.repeat(1.5 * 1024 * 1024 - 1000) });
+    expect(await route()).toContain('is too large');
+  },
+);
+
+byBothRoutes(
+  'refuses to copy a prefix into itself',
+  { command: () => command('copy a/ a/b/'), console: () => post('plan', { what: 'copy', from: 'a/', to: 'a/b/' }) },
+  async (route) => expect(await route()).toContain('may begin with the other'),
+);
+
+byBothRoutes(
+  'refuses a time that is not recorded',
+  {
+    command: () => command('rollback a/ --to=2001-09-09T01:46:40Z'),
+    console: () => post('revisionAt', { second: 1e9 }),
+  },
+  async (route) => expect(await route()).toContain('recorded times only since'),
+);
+
+it('both routes restore a deleted key with its lease only while that lives', async () => {
+  for (const isAlive of [true, false]) {
+    await command('del k');
+    if (!isAlive) await cli.member.client.revokeLease(lease);
+    else await cli.member.client.put('k', 'v', { lease }).then(() => command('del k'));
+    await command('undelete k');
+    expect(await cli.member.client.getOne('k')).toMatchObject({ lease: isAlive ? lease : 0n });
+    expect(JSON.parse(await post('mayReuseLease', { lease: lease.toString(16) }))).toEqual({ isReusable: isAlive });
+  }
+});
+
+it('both routes write nothing and leave no lease if a key has changed before its TTL is set', async () => {
+  const expected = await cli.put({ k: 'mine' });
+  await cli.put({ k: 'theirs' });
+  const leases = (await cli.member.client.leases()).length;
+  expect(await command(`put k --ignore-value --ttl=600 --if-rev=${expected}`)).toContain('nothing was written');
+  expect(JSON.parse(await post('setExpiry', { key: 'k', expected, ttl: 600 }))).toMatchObject({ saved: false });
+  expect(await cli.member.client.getOne('k')).toMatchObject({ lease: 0n });
+  expect(await cli.member.client.leases()).toHaveLength(leases);
+});
+
+it.each([
+  { flag: '--name=web-*', query: { kind: 'glob', text: 'web-*' }, keys: ['app/web-1', 'web-2'] },
+  { flag: '--name=app/*', query: { kind: 'glob', text: 'app/*' }, keys: ['app/db', 'app/web-1'] },
+  { flag: '--value=db1.', query: { kind: 'contains', text: 'db1.', values: true }, keys: ['app/db'] },
+])('both routes find the same keys for $flag', async ({ flag, query, keys }) => {
+  await cli.put({ 'app/db': 'host=db1.prod', 'app/web-1': '', 'web-2': '', 'app/web-3/port': '' });
+  const lines = (await post('search', { ...query, ranges: [{ start: '' }] })).trim().split('\n');
+  expect({
+    command: (await command(`find ${flag}`)).trim().split('\n'),
+    console: lines.flatMap((line) => JSON.parse(line).found ?? []).map(({ key }) => key),
+  }).toEqual({ command: keys, console: keys });
+});
+
+/** Starts a scripted single member as the cluster of both routes. */
+async function startScriptedMember(): Promise<ScriptedMember> {
+  const server = await ScriptedMember.start();
+  atTestEnd(() => server.close());
+  endpoint = server.endpoint;
+  const header = { clusterId: 1n, memberId: 1n };
+  return server
+    .on(Maintenance.status, () => ({ header, leader: 1n }))
+    .on(Cluster.memberList, () => ({ header, members: [{ ID: 1n, name: 'm1', clientURLs: [server.url] }] }));
+}
+
+byBothRoutes(
+  'gives root its role when it enables authentication',
+  { command: () => command('auth enable'), console: () => post('administer', { what: 'switch', on: true }) },
+  async (route) => {
+    const server = await startScriptedMember();
+    server.on(Auth.roleAdd, () => ({})).on(Auth.userGrantRole, () => ({}));
+    server.on(Auth.authEnable, () => {
+      if (!server.requests.includes('UserGrantRole')) throw new RpcError(errors.rootRoleNotExist);
+      return {};
+    });
+    await route();
+    expect(server.requests.slice(-3)).toEqual(['RoleAdd', 'UserGrantRole', 'AuthEnable']);
+  },
+);
+
+it.each([
+  ['save a valid snapshot', 0, true],
+  ['refuse a snapshot whose checksum is wrong', 1, false],
+])('both routes %s', async (_, fill, isSaved) => {
+  const checksum = createHash('sha256').update(Buffer.alloc(1024)).digest();
+  const chunks = [512, 0].map((remainingBytes) => ({ blob: Buffer.alloc(512, fill), remainingBytes }));
+  (await startScriptedMember()).onStream(Maintenance.snapshot, () => ({ messages: [...chunks, { blob: checksum }] }));
+  const temp = scratch();
+  atTestEnd(() => temp.remove());
+  const file = join(temp.dir, 'saved.db');
+  await command(`snapshot save ${file}`);
+  const { path } = JSON.parse(await post('ticket', { what: 'snapshot', member: '1' }));
+  const { status, headers } = await request(web.served, path);
+  expect({ command: existsSync(file), console: status === 200 }).toEqual({ command: isSaved, console: isSaved });
+  expect(headers['content-length']).toBe('1056');
+});
+
+it.each([
+  ['warn of a peer URL that cannot be dialled', 'http://127.0.0.1:238000', 'checkOperation', 'cannot be dialled'],
+  ['refuse an invalid peer URL', 'http://127.0.0.1:2380/', 'operate', 'must not contain a path'],
+])('both routes %s', async (_, url, method, text) => {
+  await startScriptedMember();
+  expect(await command(`member add new --learner --peer-urls=${url}`)).toContain(text);
+  expect(await post(method, { what: 'add-member', peerUrls: [url], learner: true })).toContain(text);
 });
 
 const down = `http://${unreachableEndpoint}`;

@@ -58,7 +58,7 @@ function loopbackPort(endpoint: string): string | undefined {
  * Finds a protected context that has the address of any member of the command's cluster. The command line may name a
  * different member, or the same member by a different name.
  */
-async function findProtectedByMemberUrls(inv: CommandInvocation): Promise<string | undefined> {
+export async function findProtectedByMemberUrls(inv: CommandInvocation): Promise<string | undefined> {
   const { env } = inv.program;
   if (![...readContexts(env).all.values()].some((context) => context.protected)) return undefined;
   const { endpoints } = await inv.client();

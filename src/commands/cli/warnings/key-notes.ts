@@ -4,7 +4,7 @@ import type { LockNote } from '../../../bulk/lock-key.ts';
 import type { RestoreNote } from '../../../bulk/undo.ts';
 import { writeStderr } from '../../process/output.ts';
 
-type KeyNote = RestoreNote | LockNote;
+type KeyNote = RestoreNote | LockNote | 'losesLease';
 
 /** Each text is printed after the keys that it applies to. */
 export const keyNoteTexts: Readonly<Record<KeyNote, string>> = {
@@ -14,9 +14,12 @@ export const keyNoteTexts: Readonly<Record<KeyNote, string>> = {
   exists: 'skipped, because they exist with another value or lease',
   keepsLease: 'left attached to their current lease, because their earlier lease cannot be used',
   leased: 'to be deleted despite an active lease: a running program may depend on them',
+  losesLease: 'to be overwritten without a lease: they will no longer expire',
   maybeLock:
     'included, although they may belong to an election or a lock, which could then be blocked or have two holders',
 };
+
+const warningNotes: ReadonlySet<KeyNote> = new Set(['maybeLock', 'leased', 'losesLease']);
 
 export class KeyNotes {
   readonly #counts = new Map<KeyNote, number>();
@@ -26,7 +29,7 @@ export class KeyNotes {
   print(): void {
     for (const [note, count] of this.#counts)
       writeStderr(
-        `${note === 'maybeLock' || note === 'leased' ? 'Warning: ' : ''}${pluralizeCount(count, 'key')} ${keyNoteTexts[note]}\n`,
+        `${warningNotes.has(note) ? 'Warning: ' : ''}${pluralizeCount(count, 'key')} ${keyNoteTexts[note]}\n`,
       );
   }
 

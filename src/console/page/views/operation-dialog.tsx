@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { MemberOverview, AdminOperation } from '../../protocol.ts';
 import { callConsoleApi, startDownload } from '../api-client.ts';
-import { ConfirmDialog } from '../components.tsx';
+import { ConfirmDialog, Notice, usePolling } from '../components.tsx';
 import { Checkbox, Field } from '../controls.tsx';
 import { t } from '../texts.ts';
 import { useOperationCheck } from './operation-check.tsx';
@@ -41,7 +41,7 @@ export function AdminOperationDialog({
   const text = typed ?? (what === 'compact' && proposed > 0 ? String(proposed) : '');
   const [learner, setLearner] = useState(true);
   const id = member?.id ?? '';
-  // No check depends on the typed text.
+  // No check that blocks the operation depends on the typed text.
   const { notices, isBlocked, force } = useOperationCheck(
     what === 'snapshot' ? undefined : buildOperation(what, id, { text: '', learner }),
   );
@@ -83,12 +83,20 @@ export function AdminOperationDialog({
             value={text}
             onInput={setText}
           />
+          <PeerUrlWarning text={text} />
           <Checkbox label={t.cluster.learner} checked={learner} onChange={setLearner} />
         </>
       )}
       {notices}
     </ConfirmDialog>
   );
+}
+
+/** Warns of peer URLs that nobody can connect to. A learner has no other checks, so these are asked for alone. */
+function PeerUrlWarning({ text }: { text: string }): JSX.Element {
+  const operation = buildOperation('add-member', '', { text, learner: true });
+  const { value } = usePolling((signal) => callConsoleApi('checkOperation', operation, signal), 0, text);
+  return <>{value?.warning !== undefined && <Notice>{t.warning(value.warning)}</Notice>}</>;
 }
 
 /** The contents of the dialog's fields, if it has any. */
