@@ -6,7 +6,7 @@ import type { Clock } from '../base/clock.ts';
 import { emptyBytes, equalBytes, prefixEnd, utf8Text } from '../base/bytes.ts';
 import { exportEndRecord, exportHeaderRecord, exportKeyValueRecord } from '../bulk/export-records.ts';
 import { isSkippedMirrorKey } from '../bulk/mirror-keys.ts';
-import { snapshotChecksumBytes, SnapshotVerifier } from '../client/snapshot-checksum.ts';
+import { snapshotChecksumBytes, SnapshotVerifier } from '../bulk/snapshot-checksum.ts';
 import type { HttpResponse } from '../wire/http.ts';
 import { clusterCallTimeoutMs, type ClusterAccess } from './access.ts';
 import { BadRequest, parseJsonBytes, mergeOverlappingRanges, parseWireRange, type WireRange } from './bytes.ts';

@@ -3,7 +3,7 @@ import { Maintenance, type MethodDef } from '../api/gen/methods.ts';
 import type { MessageInit } from '../api/proto-io.ts';
 import { Code, RpcError } from '../api/status.ts';
 import type { Client } from '../client/client.ts';
-import { SnapshotVerifier } from '../client/snapshot-checksum.ts';
+import { SnapshotVerifier } from '../bulk/snapshot-checksum.ts';
 import type { ClusterAccess } from './cluster-access.ts';
 import type { Reporter } from './reporter.ts';
 

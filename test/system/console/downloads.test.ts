@@ -7,7 +7,7 @@ import type { Browser, Download, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { KV } from '../../../src/api/gen/methods.ts';
 import { type Client, connect } from '../../../src/client/index.ts';
-import { SnapshotVerifier } from '../../../src/client/snapshot-checksum.ts';
+import { SnapshotVerifier } from '../../../src/bulk/snapshot-checksum.ts';
 import { freePorts, startSingleMember } from '../../support/member.ts';
 import { isInstalled, startHttp10Proxy } from '../../support/net/system-proxies.ts';
 import { atFileEnd } from '../../support/teardown.ts';
