@@ -41,6 +41,8 @@ interface ImportSettings extends KeyTarget {
 class ImportPlan {
   readonly #settings: ImportSettings;
   readonly #lookUps: BatchedKeyReader;
+  /** A script may remove leases on purpose, and expect no message. */
+  readonly #warnsOfLeases: boolean;
   readonly plan = new KeyChangePlan();
   readonly lists = new ListLeftovers();
   readonly notes = new KeyNotes();
@@ -50,7 +52,8 @@ class ImportPlan {
   /** The leases in the file, with their TTL in seconds. */
   readonly leases = new Map<bigint, number>();
 
-  constructor(inv: CommandInvocation, settings: ImportSettings) {
+  constructor(inv: CommandInvocation<ImportFlags>, settings: ImportSettings) {
+    this.#warnsOfLeases = inv.showsHints || inv.flags.bool('dry-run');
     this.#settings = settings;
     this.#lookUps = new BatchedKeyReader(inv);
   }
@@ -86,7 +89,7 @@ class ImportPlan {
         `${quoteIfUnprintable(key)} had a lease, but the file does not give its TTL: --leases=none writes such keys without one, --leases=skip leaves them out`,
       );
     if (lease !== 0n && !this.leases.has(lease)) this.leases.set(lease, ttlSeconds ?? 0);
-    if (removesLease(now, lease)) this.notes.add('losesLease');
+    if (this.#warnsOfLeases && removesLease(now, lease)) this.notes.add('losesLease');
     this.plan.add(planWrite(key, now, { value, lease }));
   }
 

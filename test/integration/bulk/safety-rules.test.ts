@@ -215,7 +215,7 @@ describe.each<{ what: string; content: string; name?: string; stored?: Record<st
 byBothRoutes(
   'warns that an import removes a lease',
   {
-    command: () => command('import --overwrite', { stdin: '{"k":"2"}' }),
+    command: () => command('import --overwrite --dry-run', { stdin: '{"k":"2"}' }),
     console: () => importInConsole('{"k":"2"}', ''),
   },
   async (route) => {
