@@ -8,7 +8,7 @@ on:
   workflow_call:
     inputs:
       parts:
-        description: A JSON list of parts. Besides those of `npm run test:long`, there are `ci` and `slow`.
+        description: A JSON list of parts. Besides those of `npm run test:long`, there are `slow`, and `ci-STAGE` for `.ci/run`.
         type: string
 
 permissions:
@@ -62,11 +62,13 @@ jobs:
         uses: dtolnay/rust-toolchain@stable
       - if: matrix.part == 'upstream'
         run: apt-get install -y --no-install-recommends protobuf-compiler libprotobuf-dev
-      - if: matrix.part == 'ci'
-        run: bash .ci/run
+      - if: startsWith(matrix.part, 'ci-')
+        run: bash .ci/run "${PART#ci-}"
+        env:
+          PART: ${{ matrix.part }}
       - if: matrix.part == 'slow'
         run: bash .ci/setup && TSETCD_REQUIRE_REFERENCE=1 npm test -- --system-slow
-      - if: matrix.part != 'ci' && matrix.part != 'slow'
+      - if: ${{ !startsWith(matrix.part, 'ci-') && matrix.part != 'slow' }}
         # With CI=true, a failed file is run again, which could hide a race.
         run: bash .ci/setup && CI=false npm run test:long -- --part "$PART"
         env:

@@ -18,7 +18,7 @@ jobs:
   system:
     uses: ./.github/workflows/long.yml
     with:
-      parts: '["ci", "slow"]'
+      parts: '["ci-check", "ci-system", "ci-packages", "slow"]'
 
   # On the Node of the executable and the images. `.ci/run` runs the same on Node 22.
   check:

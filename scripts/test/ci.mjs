@@ -1,11 +1,13 @@
-// The steps of `.ci/run`: `npm run check` (lint, types, `npm test`, integration tests), then the packages, the images,
-// the tests closest to the runtime under the shipped Node, the shorter system tests, the compiled executable, and three
-// robustness scenarios. The argument is the duration of the set-up in seconds.
+// The steps of `.ci/run`, in three stages. `check` is `npm run check` (lint, types, `npm test`, integration tests).
+// `system` has the shorter system tests. `packages` has the packages, the images, the tests closest to the runtime under
+// the shipped Node, the compiled executable, and three robustness scenarios.
+// The arguments are the duration of the set-up in seconds, and a stage; by default, all run.
 import { exec } from 'node:child_process';
 import { version as shippedNode } from '../package/node-version.mjs';
 import { finishSteps, runStep } from './steps.mjs';
 
 const setupSeconds = Number(process.argv[2] ?? 0);
+const isSelected = (stage) => (process.argv[3] ?? stage) === stage;
 const containers = 'node scripts/test/containers.mjs';
 const runtimeTests =
   'test/smoke/ test/unit/base/ test/unit/host/ test/unit/wire/ cli/shared-streams reproducible-cache gateway-framing';
@@ -15,23 +17,31 @@ async function testPackages() {
   return [install, await runStep('node scripts/test/executable.mjs', { buffered: true })];
 }
 
+/** Builds the images with the CPU time that the tests leave. If that fails, their own step builds again and reports why. */
+const buildImages = () =>
+  new Promise((resolve) =>
+    exec(`nice -n 19 ${containers} --no-tests </dev/null >/dev/null 2>&1`, (error) => resolve(error === null)),
+  );
+
 // The reference programs are all installed, so a test that misses one fails instead of being skipped.
 process.env.TSETCD_REQUIRE_REFERENCE = '1';
-// The images are built with the CPU time that the tests leave. If that fails, their own step builds again and reports why.
-const areImagesBuilt = new Promise((resolve) =>
-  exec(`nice -n 19 ${containers} --no-tests </dev/null >/dev/null 2>&1`, (error) => resolve(error === null)),
-);
-const results = [{ command: 'bash .ci/setup', seconds: setupSeconds }, await runStep('npm run --silent check')];
-// These steps mostly wait for npm, so they run beside the next ones.
-const packaging = testPackages();
-results.push(await runStep((await areImagesBuilt) ? `${containers} --no-build` : containers));
-results.push(await runStep(`npx --yes -p node@${shippedNode} npm test ${runtimeTests}`));
-// `npm pack` rebuilds dist/, in which some system tests keep files.
-results.push(...(await packaging));
-results.push(await runStep('npm test --silent -- --system-short'));
-results.push(await runStep('node scripts/test/compiled.mjs'));
-// Alone, since the suite requires a minimum request rate: crashes before a WAL write and in a compaction, and a kill.
-results.push(await runStep("node scripts/test/etcd-tests.mjs --suite robustness --run '^Issue(14370|15220|19179)$'"));
+const areImagesBuilt = isSelected('packages') && buildImages();
+const results = [{ command: 'bash .ci/setup', seconds: setupSeconds }];
+if (isSelected('check')) results.push(await runStep('npm run --silent check'));
+if (isSelected('packages')) {
+  // These steps mostly wait for npm, so they run beside the next ones.
+  const packaging = testPackages();
+  results.push(await runStep((await areImagesBuilt) ? `${containers} --no-build` : containers));
+  results.push(await runStep(`npx --yes -p node@${shippedNode} npm test ${runtimeTests}`));
+  // `npm pack` rebuilds dist/, in which some system tests keep files.
+  results.push(...(await packaging));
+}
+if (isSelected('system')) results.push(await runStep('npm test --silent -- --system-short'));
+if (isSelected('packages')) {
+  results.push(await runStep('node scripts/test/compiled.mjs'));
+  // Alone, since the suite requires a minimum request rate: crashes before a WAL write and in a compaction, and a kill.
+  results.push(await runStep("node scripts/test/etcd-tests.mjs --suite robustness --run '^Issue(14370|15220|19179)$'"));
+}
 
 console.log(`== all steps: ${Math.round(setupSeconds + process.uptime())} s`);
 finishSteps(results);
