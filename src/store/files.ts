@@ -4,7 +4,7 @@ import { utf8Text } from '../base/bytes.ts';
 import { DiskError, type Disk, type DiskFile, type DiskOp } from '../base/disk.ts';
 
 /**
- * Bytes of a large file written between two syncs: about 20 ms of disk work. A single sync of the whole file would
+ * The most bytes of a large file written between two syncs: about 20 ms of disk work. A single sync of the whole file would
  * stall the write-ahead log, and so the clients, for 0.1 s or more.
  */
 export const syncEveryBytes = 8 * 1024 * 1024;

@@ -316,8 +316,9 @@ export class LogCommitter {
     };
     failpointWithCallback('beforeCommit', () => {
       if (parts.isDisposed) return;
-      submitDiskOps(thread, ops, (error) => {
+      submitDiskOps(thread, ops, (error, syncMs) => {
         for (const c of chunks) c.underWay--;
+        housekeeping.noteCommit(syncMs);
         if (error !== undefined) fail(error);
         else failpointWithCallback('afterCommit', durable);
       });

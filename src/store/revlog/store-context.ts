@@ -28,6 +28,7 @@ export interface CheckpointResult {
 /** See `LogCommitter`. */
 export interface Commits {
   leaveTail: boolean;
+  readonly isBusy: boolean;
   readonly isImageInProgress: boolean;
   committed(): Promise<void>;
   defer(): void;
@@ -55,11 +56,14 @@ export interface Checkpoints {
 export interface Housekeeping {
   readonly thread: DiskThread;
   readonly isBackingOff: boolean;
+  readonly pieceBytes: number;
+  noteCommit(syncMs: number): void;
   rest(event: string, what: string, error: DiskError): void;
 }
 
 /** See `SegmentRewriteScheduler`. */
 export interface Rewrites {
+  readonly isUrgent: boolean;
   maybeBegin(): void;
 }
 

@@ -219,7 +219,7 @@ export class CheckpointSchedule {
     end: LogPosition,
   ): Pick<
     ConstructorParameters<typeof CheckpointWriter>[0],
-    'disk' | 'dir' | 'clock' | 'store' | 'state' | 'directory'
+    'disk' | 'dir' | 'clock' | 'store' | 'state' | 'directory' | 'pieceBytes'
   > {
     const { disk, dir, clock, pages, log } = this.#parts;
     const directory = log.tail.directory();
@@ -228,6 +228,7 @@ export class CheckpointSchedule {
       dir,
       clock,
       store: pages,
+      pieceBytes: () => this.#parts.housekeeping.pieceBytes,
       state: this.#buildState(commit, end),
       directory: directory.encode(directory.count),
     };

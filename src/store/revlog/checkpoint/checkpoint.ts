@@ -20,7 +20,7 @@ import { failpoint } from '../../../base/failpoint.ts';
 import { type Disk, type DiskFile, type DiskOp, type DiskThread, DiskError } from '../../../base/disk.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { replaceFile, replaceFileOps } from '../../../base/replace-file.ts';
-import { syncEveryBytes, tryUnlink } from '../../files.ts';
+import { tryUnlink } from '../../files.ts';
 import type { IndexRoots } from '../../index/key-index.ts';
 import { indexPageBytes, indexPageLayout } from '../../index/page-format.ts';
 import type { IndexPageStore, IndexPageTable } from '../../index/page-store.ts';
@@ -201,6 +201,8 @@ export interface CheckpointWriterOptions {
    * The encoded row directory (sparse revision-to-offset index) of the last segment, as of the start of the checkpoint.
    */
   readonly directory: Buffer;
+  /** The bytes to write between two syncs. */
+  readonly pieceBytes: () => number;
   /** Whether the last log commit that the checkpoint includes is durable. Call `resume` when this changes. */
   readonly commitDurable: () => boolean;
   /**
@@ -290,7 +292,7 @@ export class CheckpointWriter {
       failpoint('checkpointBeforePages');
       this.#inFlight += bytes;
       this.#unsyncedBytes += bytes;
-      if (this.#unsyncedBytes >= syncEveryBytes) {
+      if (this.#unsyncedBytes >= this.#run.pieceBytes()) {
         ops.push({ kind: 'sync', file: store.file });
         this.#unsyncedBytes = 0;
       }
@@ -352,18 +354,20 @@ export class CheckpointWriter {
  */
 const jobOpsMax = 64;
 
-/** Submits the operations in as few jobs as possible. Calls `done` once, with the first error. */
+/** Submits the operations in as few jobs as possible. Calls `done` once, with the first error and the syncs' time. */
 export function submitDiskOps(
   thread: DiskThread,
   ops: readonly DiskOp[],
-  done: (error: DiskError | undefined) => void,
+  done: (error: DiskError | undefined, syncMs: number) => void,
 ): void {
   let first: DiskError | undefined;
+  let totalSyncMs = 0;
   for (let from = 0; ; from += jobOpsMax) {
     const last = from + jobOpsMax >= ops.length;
-    thread.submit(last && from === 0 ? ops : ops.slice(from, from + jobOpsMax), (error) => {
+    thread.submit(last && from === 0 ? ops : ops.slice(from, from + jobOpsMax), (error, syncMs) => {
       first ??= error;
-      if (last) done(first);
+      totalSyncMs += syncMs;
+      if (last) done(first, totalSyncMs);
     });
     if (last) return;
   }

@@ -4,8 +4,10 @@
  */
 import type { Timer } from '../../../base/clock.ts';
 import type { DiskError, DiskThread } from '../../../base/disk.ts';
+import { syncEveryBytes } from '../../files.ts';
 import type { LogSegmentFile } from '../log-file.ts';
 import type { StoreContext } from '../store-context.ts';
+import { BackgroundPace } from './background-pace.ts';
 
 /** Pause after a failure, before the next attempt. */
 const pauseMs = 30 * 1000;
@@ -14,6 +16,7 @@ const logIntervalMs = 10 * 60 * 1000;
 
 export class DiskHousekeeping {
   readonly #parts: StoreContext;
+  readonly #pace = new BackgroundPace();
   #thread: DiskThread | undefined;
   #pause: Timer | undefined;
   /** Time of the last log line about each failure. */
@@ -39,6 +42,18 @@ export class DiskHousekeeping {
 
   get isBackingOff(): boolean {
     return this.#pause !== undefined;
+  }
+
+  /** Call this with the duration of each commit's syncs. */
+  noteCommit(syncMs: number): void {
+    this.#pace.noteCommit(syncMs);
+  }
+
+  /** The bytes that background work writes between two syncs. See `BackgroundPace`. */
+  get pieceBytes(): number {
+    const { commits, rewrites, isClosed, isRetired } = this.#parts;
+    // Applying waits for the disk soon after the commits are busy. All work shares one thread, so all of it must hurry.
+    return this.#pace.choosePieceBytes(commits.isBusy || rewrites.isUrgent || isClosed || isRetired);
   }
 
   rest(event: string, what: string, error: DiskError): void {
@@ -71,7 +86,7 @@ export class DiskHousekeeping {
     if (this.#parts.isDisposed) return;
     this.thread.submit(
       [
-        { kind: 'unlink', path },
+        { kind: 'unlink', path, gradually: this.pieceBytes < syncEveryBytes },
         { kind: 'syncDir', path: this.#parts.dir },
       ],
       (error) => {

@@ -32,6 +32,8 @@ const pinnedBytesMax = 1024 * 1024 * 1024;
 const heldMsMaxDefault = 60 * 60 * 1000;
 /** After this many rewrites of a segment have run into corruption, only a scrub or a defragmentation tries again. */
 const failedRewritesMax = 5;
+/** With less free disk space than this many segments, freeing space comes before the latency of writes. */
+const urgentFreeSegments = 4;
 /** How long a defragmentation waits for the copies of corrupt rows, and how often it checks for them, ms. */
 const copiesWaitMs = 2000;
 const copiesPollMs = 20;
@@ -47,6 +49,8 @@ export class SegmentRewriteScheduler {
   #session: Promise<void> | undefined;
   /** Whether a segment is being rewritten, in the background or for a defragmentation. */
   #isWriting = false;
+  /** Whether a repair was due, or the disk nearly full, when the files of the latest rewrite were chosen. */
+  #isNeededNow = false;
   /** True during a defragmentation, so that no background rewrite begins. */
   isHeld = false;
   /** True once the store is about to close. Segments that are due for a repair then wait for the next start. */
@@ -58,6 +62,11 @@ export class SegmentRewriteScheduler {
 
   get isInProgress(): boolean {
     return this.#session !== undefined || this.#isWriting;
+  }
+
+  /** Whether a defragmentation, a shutdown or a repair waits for rewrites, or the disk is nearly full. */
+  get isUrgent(): boolean {
+    return this.isHeld || this.isStopping || (this.isInProgress && this.#isNeededNow);
   }
 
   /** Resolves when the current background rewrites have ended, with or without success. */
@@ -169,8 +178,9 @@ export class SegmentRewriteScheduler {
    * @throws DiskError if there is not enough disk space to rewrite any of them
    */
   #next(groups: readonly (readonly LogSegmentFile[])[], checkpointBytes: number): readonly LogSegmentFile[] {
-    const { disk, dir, options } = this.#parts;
+    const { disk, dir, log, options } = this.#parts;
     const free = disk.freeBytes(dir);
+    this.#isNeededNow = free < urgentFreeSegments * options.segmentBytes || log.files.some((f) => this.#isDue(f));
     const { files, needed } = chooseNextRewrite(groups, options.segmentBytes, free - checkpointBytes);
     if (files === undefined) throw noSpaceError('a rewrite', dir, { needed: checkpointBytes + needed, free });
     return files;

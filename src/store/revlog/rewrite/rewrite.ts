@@ -19,7 +19,6 @@ import { failpoint } from '../../../base/failpoint.ts';
 import type { DiskOp } from '../../../base/disk.ts';
 import { runSteps, TimeSlice } from '../../../base/slicing/time-slices.ts';
 import { type Revision, StoreCorruptError } from '../../backend.ts';
-import { syncEveryBytes } from '../../files.ts';
 import {
   type LogPosition,
   forEachKilledRevision,
@@ -325,7 +324,7 @@ class SegmentRewrite {
     this.#inFlight += bytes.length;
     this.#unsyncedBytes += bytes.length;
     const ops: DiskOp[] = [{ kind: 'write', file: this.#out.file, bytes, position }];
-    if (this.#unsyncedBytes >= syncEveryBytes) {
+    if (this.#unsyncedBytes >= this.#parts.housekeeping.pieceBytes) {
       ops.push({ kind: 'sync', file: this.#out.file });
       this.#unsyncedBytes = 0;
     }

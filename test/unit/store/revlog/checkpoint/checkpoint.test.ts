@@ -64,6 +64,7 @@ class Fixture {
         tail: { rows: 0, rowBytes: 0, firstMain: 0, firstSub: 0, lastMain: 0, lastSub: 0 },
       },
       directory: new RowDirectory().encode(0),
+      pieceBytes: () => 1 << 20,
       commitDurable: () => true,
       done: (e) => {
         ended++;
