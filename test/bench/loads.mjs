@@ -1,7 +1,7 @@
 // Runs the load generators, and parses their results.
 import { spawn } from 'node:child_process';
 import { createRequire } from 'node:module';
-import { join } from 'node:path';
+import { isAbsolute, join } from 'node:path';
 import { sleep } from '../support/wait.mjs';
 import { bin, cpuSeconds, top } from './members.mjs';
 
@@ -10,10 +10,10 @@ export const median = (values) => values.slice().sort((a, b) => a - b)[Math.floo
 /** Loads the client library from dist/. */
 export const library = () => createRequire(import.meta.url)(join(top, 'dist/client.cjs'));
 
-/** Runs a program from `bin`, and resolves with its output and CPU time. Aborting `signal` kills the program. */
+/** Runs a program, by default from `bin`, and resolves with its output and CPU time. Aborting `signal` kills the program. */
 export function tool(name, argv, signal) {
   return new Promise((resolve, reject) => {
-    const child = spawn(join(bin, name), argv, { stdio: ['ignore', 'pipe', 'pipe'] });
+    const child = spawn(isAbsolute(name) ? name : join(bin, name), argv, { stdio: ['ignore', 'pipe', 'pipe'] });
     signal?.addEventListener('abort', () => child.kill('SIGKILL'));
     let out = '';
     child.stdout.on('data', (d) => (out += d));

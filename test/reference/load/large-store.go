@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -21,6 +22,8 @@ const (
 	podPrefix      = registryPrefix + "pods/"
 	nodePrefix     = registryPrefix + "leases/"
 	eventPrefix    = registryPrefix + "events/"
+	// Written just before the churn, so that a later step can find its first revision.
+	churnStartKey = "churn-start"
 	// Each group of consecutive numbers has 20 pods, 29 other objects, one node lease and 50 events: about 200 kB.
 	groupKeys    = 100
 	firstOther   = 20
@@ -30,6 +33,8 @@ const (
 	// creates an event.
 	keysPerWrite = 10
 	pageKeys     = 500
+	// The paced churn compacts after this many writes, up to the revision of its previous compaction request.
+	writesPerCompaction = 5000
 	// One keys-only range is too short to measure.
 	keysOnlyRanges = 5
 	// A watcher that receives nothing for this long has lost an event.
@@ -92,19 +97,20 @@ type largeStore struct {
 	keys, pods, writes int
 }
 
-func runLargeStore(step string, keys int) {
+func runLargeStore(step string, keys, rate int) {
 	if keys <= 0 || keys%groupKeys != 0 {
 		fatal(fmt.Errorf("-keys must be a positive multiple of %d", groupKeys))
 	}
 	s := largeStore{Client: dial(1)[0], keys: keys, pods: keys / groupKeys * firstOther, writes: keys / keysPerWrite}
 	run, ok := map[string]func(){
-		"fill":      s.fill,
-		"churn":     s.churn,
-		"keys-only": s.listKeys,
-		"list":      s.list,
-		"resume":    s.resume,
-		"rewrite":   func() { s.writeEvery(2) },
-		"count":     s.countAfterChurn,
+		"fill":        s.fill,
+		"churn":       func() { s.churn(s.writes, func(int) {}) },
+		"paced-churn": func() { s.pacedChurn(rate) },
+		"keys-only":   s.listKeys,
+		"list":        s.list,
+		"resume":      s.resume,
+		"rewrite":     func() { s.writeEvery(2) },
+		"count":       s.countAfterChurn,
 	}[step]
 	if !ok {
 		fatal(fmt.Errorf("unknown step %q", step))
@@ -133,16 +139,18 @@ func (s largeStore) writeEvery(n int) {
 }
 
 // churn writes as an API server does: it compares the revision that it last saw, and reads the key if that is outdated.
-func (s largeStore) churn() {
+func (s largeStore) churn(writes int, beforeWrite func(call int)) {
+	must(s.Put(context.Background(), churnStartKey, ""))
 	var watchers sync.WaitGroup
 	watching := dial(1)[0]
 	for prefix, fifths := range map[string]int{nodePrefix: 2, podPrefix: 2, eventPrefix: 1} {
 		responses := watching.Watch(context.Background(), prefix, clientv3.WithPrefix(), clientv3.WithPrevKV(), clientv3.WithCreatedNotify())
 		<-responses
-		watchers.Go(func() { receiveEvents(responses, s.writes/5*fifths) })
+		watchers.Go(func() { receiveEvents(responses, writes/5*fifths) })
 	}
 	var revisions sync.Map
-	together(s.writes, 100, func(_, call int) error {
+	together(writes, 100, func(_, call int) error {
+		beforeWrite(call)
 		o := s.churnedObject(call)
 		for {
 			revision, _ := revisions.LoadOrStore(o.key, int64(0))
@@ -156,6 +164,20 @@ func (s largeStore) churn() {
 		}
 	})
 	watchers.Wait()
+}
+
+// pacedChurn repeats half of the churn at a fixed number of writes per second, with compactions. It creates no keys.
+func (s largeStore) pacedChurn(rate int) {
+	findRevision := func() int64 { return must(s.Get(context.Background(), churnStartKey)).Header.Revision }
+	var previous atomic.Int64
+	previous.Store(findRevision())
+	start := time.Now()
+	s.churn(s.writes/10*5, func(call int) {
+		time.Sleep(time.Until(start.Add(time.Duration(call) * time.Second / time.Duration(rate))))
+		if call%writesPerCompaction == 0 {
+			must(s.Compact(context.Background(), previous.Swap(findRevision())))
+		}
+	})
 }
 
 func (s largeStore) churnedObject(call int) object {
@@ -199,9 +221,9 @@ func receiveEvents(responses clientv3.WatchChan, expected int) {
 	expectCount("events", received, expected)
 }
 
-// resume replays the churn, which must have made the latest writes.
+// resume replays the churn, which must have made the latest writes to the registry.
 func (s largeStore) resume() {
-	start := must(s.Get(context.Background(), registryPrefix)).Header.Revision - int64(s.writes) + 1
+	start := must(s.Get(context.Background(), churnStartKey)).Kvs[0].ModRevision
 	receiveEvents(s.Watch(context.Background(), registryPrefix, clientv3.WithPrefix(), clientv3.WithPrevKV(), clientv3.WithRev(start)), s.writes)
 }
 

@@ -97,7 +97,7 @@ func main() {
 	pause := fs.Duration("pause", 500*time.Millisecond, "")
 	rate := fs.Int("rate", 500, "calls a second")
 	op := fs.String("op", "put", "create, put, get or get-latest")
-	step := fs.String("step", "", "fill, churn, keys-only, list, resume, rewrite or count")
+	step := fs.String("step", "", "fill, churn, paced-churn, keys-only, list, resume, rewrite or count")
 	toZooKeeper := fs.Bool("zookeeper", false, "the endpoints are ZooKeeper's")
 	_ = fs.Parse(args[1:])
 	start := time.Now()
@@ -127,7 +127,7 @@ func main() {
 	case "watch-latency":
 		watchLatency(*total, *rate)
 	case "large-store":
-		runLargeStore(*step, *keys)
+		runLargeStore(*step, *keys, *rate)
 	default:
 		fatal(fmt.Errorf("unknown load %q", args[0]))
 	}
