@@ -11,8 +11,10 @@ import { commandFor, cpuSeconds, Member, memoryMB } from './members.mjs';
 import { startPacedClient } from './paced-client.mjs';
 
 const memorySampleMs = 20;
-/** A member has finished its background work when it uses less than `cpuSecondsMax` in one interval. That
- * leaves room for the light client's requests. */
+/**
+ * A member has finished its background work when it uses less than `cpuSecondsMax` in one interval. That allows for the
+ * light client's requests.
+ */
 const idle = { intervalMs: 500, cpuSecondsMax: 0.12, waitMsMax: 60_000 };
 /** After this many entries, both servers have truncated their raft logs, so a new member needs a snapshot. */
 const entriesBeforeJoin = 11_000;

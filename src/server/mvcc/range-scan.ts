@@ -65,8 +65,8 @@ export class RangeScan {
   constructor(options: RangeScanOptions) {
     this.#options = options;
     this.encoded = options.gather ? new RangeRowCollector() : undefined;
-    this.#selection = options.select?.(({ from = options.key, isUnwanted } = {}) =>
-      readRowPages({ ...options, key: from, isUnwanted }),
+    this.#selection = options.select?.((pages) =>
+      readRowPages({ ...options, key: pages?.from ?? options.key, isUnwanted: pages?.isUnwanted }),
     );
   }
 

@@ -200,8 +200,9 @@ function* selectRows(
   budget: TimeSliceBudget,
 ): PausableSteps<RangeResult> {
   let rev = 0;
-  const selection = select(function* ({ from = query.key, isUnwanted } = {}) {
-    for (let key = from; ;) {
+  const selection = select(function* (pages) {
+    const isUnwanted = pages?.isUnwanted;
+    for (let key = pages?.from ?? query.key; ;) {
       const page = view.range({ ...query, key, isUnwanted, select: undefined, ...rowPageLimits });
       rev = page.rev;
       yield page.kvs;
