@@ -2,7 +2,8 @@
 # Adds the context, creates the users and enables authentication. Run it once all members are installed.
 # Run it again after you add or delete a member's directory: it updates every list of members in these directories.
 # With --add-members, it first adds the members that have a directory but are not in the cluster, two at a time, and
-# updates the peer URL of a member that runs at the new address in its directory. It never removes a member.
+# updates the peer URL of a member that runs at the new address in its directory. It never removes a member,
+# and leaves authentication as it is.
 set -eu
 cd -P "$(dirname "$0")"
 context='@CONTEXT@'
@@ -43,7 +44,11 @@ Check each machine with journalctl -u tsetcd, delete the directories of removed 
   sleep 1
 done
 
-if echo "$status" | grep -q 'Authentication Status: false'; then
+if ! echo "$status" | grep -q 'Authentication Status: false'; then
+  :
+elif [ -n "$add_members" ]; then
+  echo 'Warning: authentication is off. To enable it, run this script without --add-members.' >&2
+else
   for user in root backup app; do tsetcd user list | grep -qx $user || tsetcd user add $user --no-password; done
   tsetcd role list | grep -qx app || tsetcd role add app
   tsetcd role grant-permission app readwrite app/ --prefix

@@ -103,6 +103,7 @@ export class ClientListener {
   constructor(options: ClientListenerOptions) {
     this.#options = options;
     this.#shared = options.shared ?? { open: 0 };
+    (this.#shared.listeners ??= new Set()).add(this.#sockets);
     this.#log = options.log ?? silentLog;
     const { grpc } = options;
     const http = withErrorGuard(options.grpcOnly === true ? notFound : options.http, grpc);
@@ -245,10 +246,13 @@ export class ClientListener {
     if (nowMs - (this.#shared.refusalLoggedMs ?? -Infinity) < refusalLogIntervalMs) return;
     this.#shared.refusalLoggedMs = nowMs;
     const counts = new Map<string, number>();
-    for (const socket of this.#sockets) {
-      const host = remoteAddresses.get(socket)?.replace(/:\d+$/, '') ?? '';
-      counts.set(host, (counts.get(host) ?? 0) + 1);
-    }
+    // A listener that has only reached its own share is not affected by the others' clients.
+    const listeners = this.#shared.open >= limit ? this.#shared.listeners : undefined;
+    for (const sockets of listeners ?? [this.#sockets])
+      for (const socket of sockets) {
+        const host = remoteAddresses.get(socket)?.replace(/:\d+$/, '') ?? '';
+        counts.set(host, (counts.get(host) ?? 0) + 1);
+      }
     const [address, count] = [...counts].reduce((most, next) => (next[1] > most[1] ? next : most), ['', 0]);
     this.#log.warn('refusing connections, because the connection limit is reached', {
       event: 'connectionLimitReached',

@@ -31,6 +31,8 @@ export interface SharedConnectionCount {
   open: number;
   /** When a refused connection was last logged, monotonic ms. */
   refusalLoggedMs?: number;
+  /** The open connections of each listener, from which that log line finds the busiest address. */
+  listeners?: Set<ReadonlySet<Socket>>;
 }
 
 /** Limits for the connections that arrive before a port is being served. Connections beyond the limits are closed. */

@@ -19,12 +19,15 @@ import { type DirectoryMember, type EndpointAnswer, type MembershipChange, planM
 /** How long to wait for the next change to become possible, ms. The script waits as long for healthy members. */
 const waitMsMax = 120_000;
 const retryMs = 500;
+/** A refusal counts after this many rounds in a row, since members that answer around a change seem to disagree. */
+const refusalRounds = 3;
 
 /** Refusals that may end by themselves, with advice for when they do not. */
 const temporaryRefusals: Partial<Record<ErrorName | 'unknown', string>> = {
   unhealthy: 'all voters must have been connected for five seconds. Start or replace those that are down',
   memberNotEnoughStarted: 'start or remove the members that were added before',
   tooManyLearners: 'wait for their promotion, or remove those that are not needed: tsetcd member list shows them',
+  memberExist: 'somebody else is adding it',
   peerURLExist: 'tsetcd member list shows the member that has this URL',
 };
 
@@ -50,6 +53,7 @@ export async function addMembers(wanted: readonly DirectoryMember[], options: Ad
     confirmed.add(action);
     return applyChange(change, endpoint, options);
   };
+  let refusals = 0;
   for (let since = clock.mono(); ; await sleep(clock, retryMs)) {
     const responses = await Promise.all(endpoints.map((endpoint) => queryEndpoint(endpoint, options)));
     const { step, warnings } = planMembership(
@@ -58,7 +62,11 @@ export async function addMembers(wanted: readonly DirectoryMember[], options: Ad
     );
     for (const warning of warnings) logOnce(`Warning: ${warning}`);
     if (step.kind === 'done') return;
-    if (step.kind === 'refuse') throw new OperationError('failed', step.why, { reason: step.reason });
+    refusals = step.kind === 'refuse' ? refusals + 1 : 0;
+    if (step.kind === 'refuse') {
+      if (refusals < refusalRounds) continue;
+      throw new OperationError('failed', step.why, { reason: step.reason });
+    }
     const obstacle = step.kind === 'wait' ? step.why : await attempt(step.change, step.endpoint);
     if (obstacle === undefined) since = clock.mono();
     else if (clock.mono() - since < waitMsMax) logOnce(`Waiting: ${obstacle}`);

@@ -79,10 +79,14 @@ export function readDirectoryMembers(dir: string): DirectoryMember[] {
       return String(settings[key]).split(',').map(normalizeMemberUrl).sort();
     };
     if (settings['name'] === undefined) throw new Error('name is not set');
+    const clientUrls = readUrls('advertise-client-urls');
+    // `cluster init` lists the other members here, and `recordMembers` all of them.
+    const joined = settings['join'] === undefined ? clientUrls : String(settings['join']).split(',');
     return {
       name: String(settings['name']),
-      clientUrls: readUrls('advertise-client-urls'),
+      clientUrls,
       peerUrls: readUrls('initial-advertise-peer-urls'),
+      isNew: !joined.some((url) => clientUrls.includes(normalizeMemberUrl(url))),
     };
   });
 }

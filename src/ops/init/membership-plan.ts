@@ -11,6 +11,8 @@ export interface DirectoryMember {
   readonly name: string;
   readonly clientUrls: readonly string[];
   readonly peerUrls: readonly string[];
+  /** Whether the directory was written after the last run of `setup.sh`. */
+  readonly isNew?: boolean;
 }
 
 /** The response at one of the directories' client URLs. */
@@ -65,7 +67,7 @@ export function planMembership(wanted: readonly DirectoryMember[], answers: read
     if (running === undefined)
       return plan({
         kind: 'wait',
-        why: `${differs}, and it does not answer: install it, or, if its data is lost, replace it with tsetcd cluster replace`,
+        why: `${differs}, and it does not answer: install it with its data. If it starts without its data, replace it: tsetcd cluster replace ${quoteShellWord(member.name)} --peer-urls=${quoteShellWord(urls)}`,
       });
     if (running.advertisedPeerUrls.length === 0)
       return plan({
@@ -78,13 +80,17 @@ export function planMembership(wanted: readonly DirectoryMember[], answers: read
     warnings.push(`${differs}. The list is not changed, since it runs with ${running.advertisedPeerUrls.join(',')}`);
   }
 
-  const missing = pairs.find(({ listed }) => listed === undefined)?.member;
+  // New directories come first: an older one may be left from a lost machine, and would keep its place as a learner.
+  const unlisted = pairs.filter(({ listed }) => listed === undefined).map(({ member }) => member);
+  const missing = unlisted.find(({ isNew }) => isNew === true) ?? unlisted[0];
   if (missing === undefined) return plan({ kind: 'done' });
-  const learners = pairs.filter(({ listed }) => listed?.isLearner === true).map(({ member }) => member.name);
+  const learners = pairs.flatMap(({ member, listed }) =>
+    listed?.isLearner === true ? [`${member.name} (${listed.ID.toString(16)})`] : [],
+  );
   if (learners.length >= learnersMax)
     return plan({
       kind: 'wait',
-      why: `${missing.name} can be added once one of the learners ${learners.join(', ')} has been installed and has caught up`,
+      why: `${missing.name} can be added once one of the learners ${learners.join(', ')} has been installed and has caught up. If one is not wanted, delete its directory, and run tsetcd member remove with its id`,
     });
   return plan({ kind: 'change', endpoint, change: { kind: 'add', member: missing } });
 }

@@ -22,8 +22,8 @@ import { hex16 } from '../wal/format.ts';
 /** The directory with the files of a store that is still being received. */
 export const partialStoreDirName = 'tmp-store';
 /**
- * The file of `start/running-marker.ts`. Because of its prefix, etcd and earlier releases delete it at their start, so
- * it cannot outlast their graceful shutdown.
+ * The file of `start/running-marker.ts`. Because of its prefix, earlier releases and etcd before 3.7 delete it at their
+ * start, so it cannot outlast their graceful shutdown.
  */
 export const runningMarkerName = 'db.tmp.running';
 /**

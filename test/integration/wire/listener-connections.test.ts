@@ -130,6 +130,17 @@ describe('ClientListener', () => {
     expect(await isServed()).toBe(true);
   });
 
+  it('counts the connections of all listeners that share the limit when it logs the busiest address', async () => {
+    const [shared, lines] = [{ open: 0 }, []];
+    await listen({ connectionsMax: 10 }, { shared });
+    await Promise.all(Array.from({ length: 10 }, () => answered(dial(get('/')))));
+    const log = { ...silentLog, warn: (_message, fields) => lines.push(fields) };
+    await listen({ connectionsMax: 10 }, { shared, log });
+    await Promise.all(Array.from({ length: 8 }, () => answered(dial(get('/')))));
+    expect(await isServed()).toBe(false);
+    expect(lines).toMatchObject([{ 'its-connections': 18 }]);
+  });
+
   it('accepts only its shareMax fraction of connectionsMax', async () => {
     await listen({ connectionsMax: 40 }, { shareMax: 1 / 4 });
     await Promise.all(Array.from({ length: 10 }, () => answered(dial(get('/')))));

@@ -61,6 +61,14 @@ it('`setup.sh --add-members` regrows a cluster from one member that has moved', 
   });
   expect((await list()).match(/ started.*false/g)).toHaveLength(3);
 
+  const withoutAuth = await shell(
+    'tsetcd auth disable --context prod && sh prod/admin/setup.sh --add-members && tsetcd auth status --context prod',
+  );
+  expect(withoutAuth).toMatchObject({
+    stdout: expect.stringContaining('Authentication Status: false'),
+    stderr: expect.stringContaining('authentication is off'),
+  });
+
   expect(await init('d')).not.toContain(commands[0]);
   const refused = await shell(
     `tsetcd context add prod --protected --endpoints "$(tsetcd cluster init --dir prod --script-task endpoints)" \\

@@ -36,6 +36,11 @@ describe('setup.sh --add-members', () => {
     expect(planMembership(five, [answer('a', members)]).step).toMatchObject(step);
   });
 
+  it('adds new directories before those that were members once', () => {
+    const wanted = five.map((member) => ({ ...member, isNew: member.name > 'c' }));
+    expect(planMembership(wanted, [answer('a', [voter('a')])]).step).toMatchObject(adds('d'));
+  });
+
   it('waits while only learners and members without a quorum answer', () => {
     expect(planMembership(five, [answer('a')]).step).toMatchObject({ kind: 'wait' });
   });
