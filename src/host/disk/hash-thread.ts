@@ -1,6 +1,6 @@
 /** Hashes a large file on a thread of its own. */
-import { threadsShareFiles } from '../platform/runtime.ts';
 import { startWorkerThread } from '../start-worker.ts';
+import { canStartOptionalThread } from './optional-thread.ts';
 
 export interface FileHashJob {
   readonly fd: number;
@@ -11,7 +11,7 @@ export interface FileHashJob {
 /** Resolves with the SHA-256 once the thread has exited, or with undefined if it has failed for any reason. */
 export function hashFileOnThread(job: FileHashJob): Promise<Uint8Array | undefined> {
   return new Promise((resolve) => {
-    if (!threadsShareFiles) return resolve(undefined);
+    if (!canStartOptionalThread()) return resolve(undefined);
     try {
       let digest: Uint8Array | undefined;
       startWorkerThread('hash', { workerData: job })

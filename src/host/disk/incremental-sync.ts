@@ -3,17 +3,22 @@
  * pages, and a member on the same disk waits a second for its WAL while they are flushed.
  *
  * A thread syncs one piece while the caller produces the next. The caller then waits for that sync, so at most two
- * pieces are dirty.
+ * pieces are dirty. Where even the fastest sync is slow, the pieces grow, so that the syncs do not limit the rate.
  */
 import { getSystemErrorName } from 'node:util';
 import type { Worker } from 'node:worker_threads';
 import { isOnLocalDisk } from '../platform/local-disk.ts';
-import { threadsShareFiles } from '../platform/runtime.ts';
 import { startWorkerThread } from '../start-worker.ts';
+import { canStartOptionalThread } from './optional-thread.ts';
 import { runQueuedSync, syncSlotBytes, SyncSlotField, SyncSlotState } from './sync-slot.ts';
 
-/** Bytes written between two syncs: 10 to 20 ms of work for a cloud disk. */
+/** The fewest bytes written between two syncs: 10 to 20 ms of work for a cloud disk. */
 export const syncPieceBytes = 2 * 1024 * 1024;
+/** The size of a piece per ms of the fastest sync. That allows 200 MB/s, which is more than the commands produce. */
+const pieceBytesPerMs = 200_000;
+const pieceBytesMax = 256 * 1024 * 1024;
+/** Pieces grow only after this many syncs, since a single one may have waited for another program's writes. */
+const smallSyncsMin = 3;
 
 export class IncrementalSync {
   // All files share one thread, which exists from the first sync until the last file is closed.
@@ -37,10 +42,17 @@ export class IncrementalSync {
   /** Call this after each write. @throws the system's error if an earlier sync has failed */
   noteWritten(bytes: number): void {
     this.#unsyncedBytes += bytes;
-    if (this.#unsyncedBytes < syncPieceBytes) return;
+    if (!this.#isPieceFull()) return;
     this.wait();
+    // That sync may have shown that the disk is slow.
+    if (!this.#isPieceFull()) return;
     this.#unsyncedBytes = 0;
     (IncrementalSync.#thread ??= new SyncThread()).start(this.#fd, (error) => (this.#failure = error));
+  }
+
+  #isPieceFull(): boolean {
+    const bytes = (IncrementalSync.#thread?.latencyMs ?? 0) * pieceBytesPerMs;
+    return this.#unsyncedBytes >= Math.min(Math.max(bytes, syncPieceBytes), pieceBytesMax);
   }
 
   /**
@@ -67,6 +79,13 @@ class SyncThread {
   readonly #worker = tryStartWorker(this.#slot);
   /** Set from the start of a sync until its result has been read. */
   #onFailure: ((error: Error) => void) | undefined;
+  #syncs = 0;
+  #fastestMs = Infinity;
+
+  /** The time that every sync takes, as far as it is known. */
+  get latencyMs(): number {
+    return this.#syncs < smallSyncsMin ? 0 : this.#fastestMs;
+  }
 
   /** Starts a sync. The previous one must have been waited for. */
   start(fd: number, onFailure: (error: Error) => void): void {
@@ -85,6 +104,8 @@ class SyncThread {
     runQueuedSync(slot);
     while (Atomics.load(slot, SyncSlotField.state) !== SyncSlotState.idle)
       Atomics.wait(slot, SyncSlotField.state, SyncSlotState.running);
+    this.#syncs++;
+    this.#fastestMs = Math.min(this.#fastestMs, Atomics.load(slot, SyncSlotField.ms));
     const errno = Atomics.load(slot, SyncSlotField.errno);
     if (errno === 0) return;
     const code = getSystemErrorName(errno);
@@ -98,7 +119,7 @@ class SyncThread {
 
 /** Without a worker, the writer does each sync itself when it would wait for it. */
 function tryStartWorker(slot: Int32Array): Worker | undefined {
-  if (!threadsShareFiles) return undefined;
+  if (!canStartOptionalThread()) return undefined;
   try {
     const worker = startWorkerThread('sync', { workerData: slot });
     worker.on('error', () => undefined).unref();

@@ -17,9 +17,14 @@ const system = vi.hoisted(() => ({
   fileSystemType: 0,
   /** Without the worker, every sync is made by this thread, where it can be observed. */
   hasWorker: false,
+  threadsRequested: [] as string[],
+  isAddressSpaceLimited: false,
   /** The number of the `fdatasync` that fails, counting from 1. */
   failingSync: 0,
   syncs: 0,
+  /** The duration of each sync, and the time that all have taken. */
+  syncMs: 0,
+  nowMs: 0,
   unsyncedBytes: new Map<number, number>(),
   unsyncedBytesMax: 0,
 }));
@@ -39,17 +44,23 @@ vi.mock('node:fs', async (original) => {
     fdatasyncSync(fd: number) {
       if (++system.syncs === system.failingSync) throw Object.assign(new Error('EIO'), { code: 'EIO', errno: -5 });
       system.unsyncedBytes.delete(fd);
+      system.nowMs += system.syncMs;
     },
   };
 });
 vi.mock('../../../../src/host/start-worker.ts', async (original) => {
   const real = await original<typeof startWorker>();
   const startWorkerThread: typeof real.startWorkerThread = (name, options) => {
+    system.threadsRequested.push(name);
     if (name === 'sync' && !system.hasWorker) throw new Error('no more threads');
     return real.startWorkerThread(name, options);
   };
   return { startWorkerThread };
 });
+vi.mock('../../../../src/host/address-space.ts', async (original) => ({
+  ...(await original<object>()),
+  isAddressSpaceLimited: () => system.isAddressSpaceLimited,
+}));
 
 const block = Buffer.alloc(256 * 1024, 1);
 const blocksPerPiece = syncPieceBytes / block.length;
@@ -58,6 +69,9 @@ beforeEach(() => {
   ({ dir } = scratch());
   Object.assign(system, { fileSystemType: ext4, hasWorker: false, failingSync: 0, syncs: 0, unsyncedBytesMax: 0 });
   system.unsyncedBytes.clear();
+  Object.assign(system, { syncMs: 1, threadsRequested: [], isAddressSpaceLimited: false });
+  const now = vi.spyOn(performance, 'now').mockImplementation(() => system.nowMs);
+  return () => now.mockRestore();
 });
 
 /** Each writes at least that many blocks to its files, and completes them. */
@@ -116,6 +130,19 @@ describe.runIf(process.platform === 'linux')('incremental syncs', () => {
       await expect(writers[name]?.(3 * blocksPerPiece)).rejects.toMatchObject({ code: 'EIO' });
       expect(fs.existsSync(join(dir, 'file'))).toBe(false);
     });
+  });
+
+  it('become rare if every sync is slow', async () => {
+    system.syncMs = 250;
+    await writers['a saved file']?.(16 * blocksPerPiece);
+    expect(system.syncs).toBe(3);
+  });
+
+  it('start no thread, for syncing or hashing, under an address space limit', async () => {
+    system.isAddressSpaceLimited = true;
+    await writers['a restored directory']?.(5 * blocksPerPiece);
+    expect(system.threadsRequested.filter((name) => name !== 'disk')).toEqual([]);
+    expect(system.unsyncedBytesMax).toBeLessThan(2.5 * syncPieceBytes);
   });
 
   it('leaves a device alone, whatever file system holds its name', () => {
