@@ -13,6 +13,8 @@ export interface TimeQuery {
   readonly query: string;
   /** The time as it was interpreted. It is shown to the user, who may have meant another day or time zone. */
   readonly when: string;
+  /** How far the user's clock is ahead of this process's, ms. Set if the time comes from a browser. */
+  readonly userClockAheadMs?: number | undefined;
 }
 
 /** @param text  the time as the user wrote it */
@@ -37,7 +39,7 @@ interface RevisionAtResult {
   readonly isApart?: boolean;
   /** The member could not catch up with the others. */
   readonly isBehind?: boolean;
-  /** How far the member's clock is ahead of the local one, ms. Skew up to `clockSkewToleranceMs` counts as 0. */
+  /** How far the member's clock is ahead of the user's, ms. Skew up to `clockSkewToleranceMs` counts as 0. */
   readonly aheadMs: number;
 }
 
@@ -49,15 +51,16 @@ interface RevisionAtResult {
 async function queryMember(
   endpoint: string,
   tls: ChannelTls | undefined,
-  question: string,
+  { query, userClockAheadMs = 0 }: TimeQuery,
 ): Promise<RevisionAtResult | Error | undefined> {
   const { address, secure, unix } = parseEndpoint(endpoint, tls !== undefined);
   if (unix) return undefined;
   const { httpGetText } = await import('../wire/fetch-text.ts');
-  const requestedMs = Date.now();
+  const readUserClock = (): number => Date.now() + userClockAheadMs;
+  const requestedMs = readUserClock();
   let text: string;
   try {
-    text = await httpGetText(`${secure ? 'https' : 'http'}://${address}/revision?${question}`, tls);
+    text = await httpGetText(`${secure ? 'https' : 'http'}://${address}/revision?${query}`, tls);
   } catch (error) {
     return error as Error;
   }
@@ -70,7 +73,7 @@ async function queryMember(
     if (typeof revision !== 'number' || typeof since !== 'string') return undefined;
     // Members that run an earlier release do not report their current time, so assume that their clock matches ours.
     const nowMs = now === undefined ? requestedMs : Date.parse(now);
-    const isNear = nowMs >= requestedMs - clockSkewToleranceMs && nowMs <= Date.now() + clockSkewToleranceMs;
+    const isNear = nowMs >= requestedMs - clockSkewToleranceMs && nowMs <= readUserClock() + clockSkewToleranceMs;
     return {
       revision,
       written: /^[\d:.TZ-]+$/.exec(written ?? '')?.[0],
@@ -93,12 +96,17 @@ async function queryMember(
 function queryAllMembers(
   endpoints: readonly string[],
   tls: ChannelTls | undefined,
-  query: string,
+  time: TimeQuery,
 ): Promise<(RevisionAtResult | Error | undefined)[]> {
-  const pending = endpoints.map((endpoint) => queryMember(endpoint, tls, query));
+  const pending = endpoints.map((endpoint) => queryMember(endpoint, tls, time));
   const named = pending.map(async (one) => {
     const answer = await one;
-    if (answer === undefined || answer instanceof Error || answer.revision === 0 || !isClockReliable(answer, query))
+    if (
+      answer === undefined ||
+      answer instanceof Error ||
+      answer.revision === 0 ||
+      !isClockReliable(answer, time.query)
+    )
       throw new Error('no revision');
   });
   const late = Promise.any(named).then(
@@ -121,9 +129,10 @@ const isClockReliable = ({ aheadMs }: RevisionAtResult, query: string): boolean 
  */
 export async function fetchRevisionAtTime(
   { endpoints, tls }: Pick<ClientOptions, 'endpoints' | 'tls'>,
-  { query, when }: TimeQuery,
+  time: TimeQuery,
 ): Promise<{ readonly revision: number; readonly written: string | undefined }> {
-  const all = await queryAllMembers(endpoints, tls, query);
+  const { query, when } = time;
+  const all = await queryAllMembers(endpoints, tls, time);
   const answers = all.filter((a): a is RevisionAtResult => a !== undefined && !(a instanceof Error));
   const sound = answers.filter((a) => isClockReliable(a, query));
   const known = Math.max(0, ...sound.map((a) => a.revision));
@@ -132,10 +141,12 @@ export async function fetchRevisionAtTime(
     return { revision: known, written };
   }
   const [other] = answers;
+  // The console has no field for a relative time.
+  const remedy = time.userClockAheadMs === undefined ? 'give a relative time, such as 10m' : 'correct the clocks';
   if (other !== undefined && sound.length === 0)
     throw new OperationError(
       'failed',
-      `the clocks of the members are ${Math.round(Math.abs(other.aheadMs) / 1000)} seconds ${other.aheadMs > 0 ? 'ahead of' : 'behind'} this machine's: give a relative time, such as 10m, or give a revision`,
+      `the clocks of the members are ${Math.round(Math.abs(other.aheadMs) / 1000)} seconds ${other.aheadMs > 0 ? 'ahead of' : 'behind'} this machine's: ${remedy}, or give a revision`,
     );
   if (answers.length > 0 && answers.every((a) => a.isBehind))
     throw new OperationError(

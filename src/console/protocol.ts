@@ -607,7 +607,8 @@ export interface ConsoleMethods {
     answer: KeyDiffList & { readonly same: number };
   };
   /** Returns the revision that was current at a given time. `second` is that time, in seconds since 1970. */
-  revisionAt: { params: { readonly second: number }; answer: { readonly revision: number } };
+  /** `nowMs` is the browser's clock, which the members' clocks must agree with. */
+  revisionAt: { params: { readonly second: number; readonly nowMs?: number }; answer: { readonly revision: number } };
   history: {
     params: { readonly key: JsonBytes };
     answer: { readonly versions: readonly KeyHistoryVersion[]; readonly compacted: number; readonly more: boolean };

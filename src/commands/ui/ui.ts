@@ -1,3 +1,4 @@
+import { waitAtMost } from '../../client/timers.ts';
 import { protectedContextForFlags } from '../cli/connection/contexts.ts';
 import { findProtectedByMemberUrls } from '../cli/terminal/confirm.ts';
 import { badArgsError, CommandError } from '../process/exit.ts';
@@ -9,6 +10,9 @@ import type { CommandInvocation } from '../cli/invocation.ts';
 import { defineCommand } from '../cli/spec.ts';
 import { isHttpOrigin } from '../../base/origin.ts';
 import { quoteShellWord } from '../../base/text/shell-word.ts';
+
+/** The console is needed most when its cluster is down, so its start waits only this long for the member list, ms. */
+const memberListWaitMs = 1000;
 
 export const uiCommand = defineCommand({
   name: 'ui',
@@ -103,7 +107,9 @@ export const uiCommand = defineCommand({
 async function findContext(inv: CommandInvocation): Promise<ConsoleContext | undefined> {
   const { flags, program } = inv;
   try {
-    const name = protectedContextForFlags(flags, program.env) ?? (await findProtectedByMemberUrls(inv));
+    const name =
+      protectedContextForFlags(flags, program.env) ??
+      (await waitAtMost(memberListWaitMs, findProtectedByMemberUrls(inv)));
     if (name !== undefined) return { name, protected: true };
   } catch (error) {
     // Neither an unreadable contexts file nor an unreachable cluster is fatal: the console can still start.

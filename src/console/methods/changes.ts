@@ -89,6 +89,9 @@ export async function handleRevisionAt(request: ConsoleRequest<'revisionAt'>): P
   const { access, params } = request;
   const second = requireUintField(params.second, 'the time');
   const members = { endpoints: access.client.endpoints, tls: access.network.tls };
-  const { revision } = await fetchRevisionAtTime(members, toTimeQuery({ epochMs: second * 1000 }));
+  const userClockAheadMs =
+    params.nowMs === undefined ? 0 : requireUintField(params.nowMs, "the browser's time") - request.clock.wall();
+  const time = { ...toTimeQuery({ epochMs: second * 1000 }), userClockAheadMs };
+  const { revision } = await fetchRevisionAtTime(members, time);
   return { revision };
 }

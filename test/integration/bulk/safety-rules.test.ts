@@ -260,6 +260,11 @@ byBothRoutes(
   async (route) => expect(await route()).toContain('recorded times only since'),
 );
 
+it("the console compares the members' clocks with the browser's when it restores to a time", async () => {
+  const ask = (nowMs: number) => post('revisionAt', { second: 1e9, nowMs });
+  expect(await ask(Date.now() - 3_600_000)).toMatch(/are 3\d\d\d seconds ahead of .*: correct the clocks/);
+});
+
 it('both routes restore a deleted key with its lease only while that lives', async () => {
   for (const isAlive of [true, false]) {
     await command('del k');

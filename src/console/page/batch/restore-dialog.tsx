@@ -17,7 +17,7 @@ export function RestoreDialog(props: { prefix: JsonBytes; onClose: PreviewDialog
     if (revision !== '') return { what: 'rollback', prefix, to: Number(revision) };
     const ms = new Date(time).getTime();
     if (!(ms >= 0 && ms <= Date.now())) throw new Error(t.restore.noTarget);
-    const found = await callConsoleApi('revisionAt', { second: Math.floor(ms / 1000) });
+    const found = await callConsoleApi('revisionAt', { second: Math.floor(ms / 1000), nowMs: Date.now() });
     return { what: 'rollback', prefix, to: found.revision };
   };
   return (
