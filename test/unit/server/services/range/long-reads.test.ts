@@ -87,7 +87,6 @@ const txn = (...requests: Partial<RangeRequest>[]): Call =>
 describe('a large Range', () => {
   it.each([
     ['sorts', { sortTarget: Target.VALUE, sortOrder: Order.DESCEND }, rows, 4],
-    ['filters', { minModRevision: 3 }, 0, 1],
     ['strips', { keysOnly: true, sortTarget: Target.VALUE }, rows, 2],
   ])('%s its results over several event loop turns', async (_, request, count, turns) => {
     const call = range(request);
@@ -105,6 +104,20 @@ describe('a large Range', () => {
     expect(call.answerTurn).toBeGreaterThanOrEqual(4);
     expect(call.connectionLoad.largeReads).toBe(0);
   });
+
+  it.each([
+    { minModRevision: 3, passing: 0 },
+    { minModRevision: 2, passing: rows },
+  ])(
+    'filters while it reads, over several event loop turns, if $passing rows pass',
+    async ({ minModRevision, passing }) => {
+      const call = range({ minModRevision });
+      await until(() => call.answer !== undefined);
+      expect(RangeResponse.decode(call.answer!)).toMatchObject({ count: rows, kvs: { length: passing } });
+      expect(call.readTurn).toBeGreaterThanOrEqual(4);
+      expect(call.connectionLoad.largeReads).toBe(0);
+    },
+  );
 
   it('stops when the client cancels', async () => {
     const call = range({ sortTarget: Target.VALUE });
