@@ -28,12 +28,12 @@ const found: Readonly<Record<string, number>> = {
   'index-outside-the-transaction': 1,
   'snapshot-on-a-volatile-store': 6,
   'snapshot-acknowledged-before-sync': 11,
-  'store-committed-before-sync': 21,
+  'store-committed-before-sync': 60,
   'index-lost-for-good': 3,
   'dead-rows-come-back': 2,
   'refused-change-counts': 1,
   'ghost-voter': 1,
-  'forgetful-member-goes-on': 55,
+  'forgetful-member-goes-on': 135,
   'older-copy-starts-again': 1,
   'failed-sync-forgotten': 2,
   'later-format-not-known': 1,
@@ -43,7 +43,7 @@ const found: Readonly<Record<string, number>> = {
   'bad-sector-under-the-index': 2,
   'snapshot-above-the-log': 17,
   'log-kept-for-a-refusing-member': 2,
-  'unreadable-row-stays-alive': 2,
+  'unreadable-row-stays-alive': 29,
   'proposed-twice': 1,
 };
 const seedsMax = 400;
