@@ -9,7 +9,7 @@ import tty from 'node:tty';
 import type { Client } from '../../src/client/client.ts';
 import { CommandInvocation } from '../../src/commands/cli/invocation.ts';
 import { runProgram } from '../../src/commands/control.ts';
-import { startMember, type EmbeddedMember, type StartMemberOptions } from '../../src/server/embed.ts';
+import type { EmbeddedMember, StartMemberOptions } from '../../src/server/embed.ts';
 import { stdin } from '../../src/commands/process/output.ts';
 import { atFileEnd, atTestEnd } from './teardown.ts';
 import { parseFailure, jsonErrors, type Failure } from './error-reason.ts';
@@ -214,6 +214,8 @@ export class CliFixture {
   }
 
   static async open(flags: StartMemberOptions['flags'] = {}): Promise<CliFixture> {
+    // Files that only run commands need not load the server.
+    const { startMember } = await import('../../src/server/embed.ts');
     const [port] = await freePorts(1);
     // Choose the port in advance, so that the member advertises an address at which it can be reached.
     return new CliFixture(await startMember({ listen: `http://127.0.0.1:${port}`, flags }));

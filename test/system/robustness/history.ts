@@ -4,7 +4,7 @@
  */
 import { expect } from 'vitest';
 import { type Client, Code, EtcdError, op, rpc, type KeyValue } from '../../../src/client/index.ts';
-import { startMember, type EmbeddedMember } from '../../../src/server/embed.ts';
+import type { EmbeddedMember } from '../../../src/server/embed.ts';
 import { until } from '../../support/wait.mjs';
 
 /** Returns whether a write that failed with this error may still have been applied. */
@@ -84,6 +84,8 @@ export class History {
 
   /** Returns the expected hash at `revision`, after a compaction at `compacted`. */
   async hash(revision: number, compacted: number): Promise<{ hash: number; compactRevision: number }> {
+    // Only tests that compare hashes need to load the server.
+    const { startMember } = await import('../../../src/server/embed.ts');
     this.#oracle ??= await startMember();
     const { client } = this.#oracle;
     while (this.#fed < this.highest) {
