@@ -1,10 +1,9 @@
 // Tests what a prune, a move and `locks` learn about leases, and how little they download for it.
-import { once } from 'node:events';
-import { connect, createServer } from 'node:net';
 import { beforeAll, beforeEach, expect, it } from 'vitest';
 import { KV } from '../../../src/api/gen/methods.ts';
 import { addLeases } from '../../../src/bulk/key-leases.ts';
 import { CliFixture } from '../../support/command-line.ts';
+import { Relay } from '../../support/net/relay.ts';
 import { atTestEnd } from '../../support/teardown.ts';
 
 let cli: CliFixture;
@@ -60,19 +59,11 @@ it.each(['apply -f - --prune a/', 'apply -f - --prune a/ --dry-run', 'locks', 'l
     const value = 'x'.repeat(100_000);
     await cli.put({ 'a/1790000000000': value, 'a/094d/694d81417acd4754': value, 'a/694d81417acd4754': value });
     await cli.member.client.put(`a/${lease.toString(16)}`, '', { lease });
-    let received = 0;
-    const relay = createServer((near) => {
-      const far = connect(Number(cli.member.endpoints[0].split(':').at(-1)), '127.0.0.1');
-      for (const socket of [near, far]) socket.on('error', () => undefined);
-      near
-        .pipe(far)
-        .on('data', ({ length }) => (received += length))
-        .pipe(near);
-    }).listen(0, '127.0.0.1');
-    atTestEnd(() => void relay.close());
-    await once(relay, 'listening');
-    const env = { ETCDCTL_ENDPOINTS: `127.0.0.1:${relay.address().port}` };
+    const relay = await Relay.start(cli.member.endpoints[0]);
+    atTestEnd(() => relay.close());
+    const env = { ETCDCTL_ENDPOINTS: relay.endpoint };
     expect((await cli.run(line.split(' '), { stdin, env })).code).toBe(0);
-    expect(received).toBeLessThan(value.length);
+    expect(relay.responseBytes).toBeGreaterThan(0);
+    expect(relay.responseBytes).toBeLessThan(value.length);
   },
 );

@@ -2,12 +2,12 @@
 // aborted at random, over connections that break. TSETCD_FULL=1 runs longer; TSETCD_SEED repeats a run.
 // @module-tag builtin-transport
 // @module-tag long
-import { connect as dial, createServer, type AddressInfo, type Socket } from 'node:net';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import * as library from '../../../src/client/index.ts';
 import * as embedded from '../../../src/server/embed.ts';
+import { Relay } from '../../support/net/relay.ts';
 import { random as seeded } from '../../support/random.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
@@ -261,26 +261,11 @@ function exported(): string[] {
 }
 
 let member: embedded.EmbeddedMember;
-const sockets = new Set<Socket>();
-/** A TCP proxy in front of the member, whose connections the test breaks at random. */
-const relay = createServer((near) => {
-  const far = dial(Number(new URL(member.endpoints[0] ?? '').port), '127.0.0.1');
-  for (const [a, b] of [
-    [near, far],
-    [far, near],
-  ] as const) {
-    sockets.add(a);
-    a.pipe(b);
-    a.on('error', () => {});
-    a.on('close', () => {
-      sockets.delete(a);
-      b.destroy();
-    });
-  }
-});
+/** In front of the member. The test breaks its connections at random. */
+let relay: Relay;
 beforeAll(async () => {
   member = await embedded.startMember({ listen: true });
-  await new Promise<void>((resolve) => relay.listen(0, '127.0.0.1', resolve));
+  relay = await Relay.start(member.endpoints[0]);
 });
 afterAll(async () => {
   relay.close();
@@ -318,7 +303,7 @@ it(
   `cancelling each API at a random moment ${rounds} times leaks no sockets, timers or memory`,
   async () => {
     const random = seeded(Number(process.env['TSETCD_SEED'] ?? Date.now() % 1e6));
-    const through = `127.0.0.1:${(relay.address() as AddressInfo).port}`;
+    const through = relay.endpoint;
     const before = resources();
     let heapBefore = 0;
     let count = 0;
@@ -335,7 +320,7 @@ it(
       const session = await Session.create(client, { ttlSeconds: 5 });
       const queue = Object.values(uses).filter((use) => use !== uses['startMember'] || round % 8 === 0);
       const breaks = setInterval(() => {
-        if (random() < 0.2) for (const socket of sockets) socket.destroy();
+        if (random() < 0.2) relay.closeConnections();
       }, 50);
       const worker = async (): Promise<void> => {
         for (let use = queue.shift(); use !== undefined; use = queue.shift()) await one(client, session, use);
@@ -352,7 +337,7 @@ it(
       Object.entries(resources()).flatMap(([kind, n]) => (n > (before[kind] ?? 0) ? [`${n} ${kind}`] : []));
     await until('sockets and timers to be gone', () => left().length === 0, 5000).catch(() => undefined);
     expect(left()).toEqual([]);
-    expect(sockets.size).toBe(0);
+    expect(relay.socketCount).toBe(0);
     // Allow some heap growth per iteration, since the in-process member stores the written keys.
     expect((await heapBytes()) - heapBefore).toBeLessThan(8_000_000 + rounds * 50_000);
   },

@@ -6,6 +6,8 @@ import { Link } from '../../bench/outages/link.mjs';
 export class Relay {
   /** The server's endpoint, for new connections. */
   target: string;
+  /** The bytes that the server has sent, on all connections. */
+  responseBytes = 0;
   readonly #requests = new Link({ isExact: false });
   readonly #responses = new Link({ isExact: false });
   readonly #sockets = new Set<Socket>();
@@ -26,6 +28,16 @@ export class Relay {
     return `127.0.0.1:${(this.#server.address() as { port: number }).port}`;
   }
 
+  /** The number of open sockets, on both sides. */
+  get socketCount(): number {
+    return this.#sockets.size;
+  }
+
+  /** Limits the rate of the responses, which all connections share. */
+  throttleResponses(bytesPerSecond: number): void {
+    this.#responses.mbitPerSecond = bytesPerSecond / 125_000;
+  }
+
   delayResponses(ms: number): void {
     this.#responses.delayMs = ms;
   }
@@ -36,10 +48,15 @@ export class Relay {
     this.#responses.cut();
   }
 
+  /** Closes the open connections, and still accepts new ones. */
+  closeConnections(): void {
+    for (const socket of this.#sockets) socket.destroy();
+  }
+
   /** Closes the open connections, and each new one. */
   disconnect(): void {
     this.#isDown = true;
-    for (const socket of this.#sockets) socket.destroy();
+    this.closeConnections();
   }
 
   heal(): void {
@@ -63,5 +80,6 @@ export class Relay {
     }
     void this.#requests.relay(near, far);
     void this.#responses.relay(far, near);
+    far.on('data', ({ length }) => (this.responseBytes += length));
   }
 }

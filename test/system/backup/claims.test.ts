@@ -9,7 +9,7 @@ import { KV } from '../../../src/api/gen/methods.ts';
 import { type Client, connect } from '../../../src/client/index.ts';
 import { BackupJob, runBackupCommand } from '../../support/backup/backup-job.ts';
 import { freePorts, httpGet, referenceProgram, scratch, startSingleMember } from '../../support/member.ts';
-import { SlowLink } from '../../support/net/slow-link.ts';
+import { Relay } from '../../support/net/relay.ts';
 import { startProxy } from '../../support/proxy.ts';
 import { random } from '../../support/random.ts';
 import { runSeed } from '../../support/run-seed.ts';
@@ -126,7 +126,7 @@ it.concurrent.for(cases)(
     const next = random(seed);
     const member = await startSingleMember({ kind });
     const proxy = route === 'direct' ? undefined : await startProxy(route, [member.endpoint]);
-    const link = await SlowLink.open(proxy?.port ?? member.options.clientPort);
+    const link = await Relay.start(`127.0.0.1:${proxy?.port ?? member.options.clientPort}`);
     const client = connect(member.endpoint);
     const log = new WriteLog(client, next);
     const location = join(scratch().dir, 'backups');
@@ -136,6 +136,7 @@ it.concurrent.for(cases)(
     let job = await startJob().following();
     onTestFinished(async () => {
       client.close();
+      link.close();
       await Promise.all([job.stop('SIGKILL'), proxy?.remove(), member.remove()]);
     });
 
@@ -150,9 +151,9 @@ it.concurrent.for(cases)(
     };
     const faults = {
       async cut() {
-        link.cut();
+        link.disconnect();
         await sleep(next() * (isFull ? 15_000 : 1000));
-        link.reconnect();
+        link.heal();
       },
       async restart() {
         await job.stop('SIGKILL');
@@ -167,7 +168,7 @@ it.concurrent.for(cases)(
     for (let round = 0; round < (isFull ? 5 : 1); round++) {
       // The lag must exceed the tolerance. Once, it also exceeds the limit of `/readyz`.
       const lagMs = (round === 4 ? readyLagMs : 0) + toleranceMs + next() * (isFull ? 15_000 : 1000);
-      link.bytesPerSecond = slowBytesPerSecond;
+      link.throttleResponses(slowBytesPerSecond);
       await log.write(Math.ceil(((3 * lagMs) / 1000) * (slowBytesPerSecond / valueBytes)), valueBytes);
       const lateMs = Date.now() + lagMs;
       const hasStoredLate = ({ lastChangeMs, revision }: JobClaims): boolean =>
@@ -182,7 +183,7 @@ it.concurrent.for(cases)(
       await sleep(2000 + next() * (isFull ? 15_000 : 1000));
       await check(fault);
 
-      link.bytesPerSecond = Infinity;
+      link.throttleResponses(Infinity);
       const healedMs = Date.now();
       const isFresh = ({ metric, readyz, revision }: JobClaims): boolean =>
         revision === log.revisionBefore() && readyz > 0 && metric > healedMs - toleranceMs;

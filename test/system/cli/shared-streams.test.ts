@@ -3,12 +3,12 @@
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, constants, openSync, readFileSync, readSync, symlinkSync, writeSync } from 'node:fs';
-import { connect as dial, createServer } from 'node:net';
 import { text as readText } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { connect } from '../../../src/client/index.ts';
 import { command, freePorts, program, referenceProgram, startSingleMember } from '../../support/member.ts';
+import { Relay } from '../../support/net/relay.ts';
 import { Workspace } from '../../support/sidecar/workspace.ts';
 import { atFileEnd, atTestEnd } from '../../support/teardown.ts';
 import { Terminal } from '../../support/terminal.ts';
@@ -22,35 +22,20 @@ beforeAll(async () => {
 });
 beforeEach(async () => {
   await client.delete('a', { prefix: true });
-  relay = await startRelay();
+  relay = await Relay.start(member.endpoint);
+  atTestEnd(() => relay.close());
   work = new Workspace(relay.endpoint);
   work.write('template', '{{.count}}');
   symlinkSync(program, work.path('etcdctl'));
 });
 
-/** Starts a TCP proxy in front of the member, so that the test can observe and close a command's connections. */
-async function startRelay() {
-  const sockets = new Set();
-  let requests = 0;
-  const server = createServer((socket) => {
-    const upstream = dial(Number(member.endpoint.split(':').at(-1)), '127.0.0.1');
-    sockets.add(socket);
-    socket.pipe(upstream).pipe(socket);
-    upstream.once('data', () => requests++);
-    for (const side of [socket, upstream])
-      side.on('error', () => {}).on('close', () => [socket, upstream].map((one) => one.destroy()));
-  });
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  atTestEnd(() => void server.close());
-  return {
-    endpoint: `127.0.0.1:${server.address().port}`,
-    connected: () => until('a connection', () => requests > 0),
-    reconnect() {
-      requests = 0;
-      for (const socket of sockets) socket.destroy();
-      return this.connected();
-    },
-  };
+const waitForConnection = () => until('a connection', () => relay.responseBytes > 0);
+
+/** Closes the command's connections, and waits until it has connected again. */
+function forceReconnection() {
+  relay.closeConnections();
+  relay.responseBytes = 0;
+  return waitForConnection();
 }
 
 /**
@@ -156,11 +141,11 @@ describe.runIf(process.platform === 'linux')('a command that shares its pipes', 
   ];
   it.each(rows)('leaves them blocking through a reconnect: %s %s', async (name, line) => {
     await expectPipesUnchanged([...names[name](), ...(await expandLine(line))], async () => {
-      await relay.connected();
+      await waitForConnection();
       // Wait for the key before dropping the connection, because `lock` and `elect` exit if the response to their first
       // write is lost.
       if (/^(lock|elect a)/.test(line)) await until('the key', async () => (await client.list('a/')).length > 0);
-      if (!line.startsWith('make-mirror --prefix') && name !== 'the real etcdctl') await relay.reconnect();
+      if (!line.startsWith('make-mirror --prefix') && name !== 'the real etcdctl') await forceReconnection();
     });
   });
 
@@ -204,12 +189,12 @@ describe.runIf(process.platform === 'linux').each(supervisors)('%s', (line) => {
         log === 'a full socket'
           ? start(filled, ['ignore', 'ignore', 'pipe'])
           : start(words, ['ignore', 'ignore', pipe.shared]);
-      await relay.connected();
+      await waitForConnection();
       const isWriter = /^(lock|register)/.test(line);
       await until('its key', async () => (await client.list('a/')).length > Number(isWriter));
-      await relay.reconnect();
+      await forceReconnection();
       if (isWriter) await client.delete('a/', { prefix: true });
-      await relay.reconnect();
+      await forceReconnection();
       expect(job.exitCode).toBeNull();
       job.kill('SIGTERM');
       expect(await job.exit).toEqual([expect.any(Number), null]);
@@ -233,7 +218,7 @@ describe.runIf(process.platform === 'linux').each(Object.keys(names))('%s', (nam
     'has the process name etcdctl, and prints control characters on a terminal',
     async () => {
       const job = start([...names[name](), 'watch', 'a'], 'ignore');
-      await relay.connected();
+      await waitForConnection();
       expect(readFileSync(`/proc/${job.pid}/comm`, 'utf8')).toBe('etcdctl\n');
       await client.put('a', '\x1b[1m');
       const terminal = new Terminal([...names[name](), 'get', 'a'], { env: work.env });
@@ -339,7 +324,7 @@ describe.runIf(process.platform === 'linux')('the error of a command whose log i
     work.write('bad', '{{getv "missing"}}');
     for (const key of ['a/ok/x', 'a/b-c', 'a/b_c']) await client.put(key, '');
     const job = start([...command, ...line.split(' ')], ['ignore', sharesOutput ? log.shared : 'ignore', log.shared]);
-    await relay.connected();
+    await waitForConnection();
     // The command must keep waiting to write its error to the full pipe. It would give up on any other message within
     // 1.5 s.
     expect(await Promise.race([job.exit, sleep(1500, 'waiting')])).toBe('waiting');

@@ -1,11 +1,11 @@
 // Tests prompts, passwords, spinners, colours, the pager and Ctrl-C on a terminal, and that piped output stays plain.
 import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { type AddressInfo, connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect as connectClient } from '../../../src/client/index.ts';
 import { isCompiled, freePorts, startSingleMember, launcher, program, run } from '../../support/member.ts';
+import { Relay } from '../../support/net/relay.ts';
 import { Terminal, type TerminalOptions } from '../../support/terminal.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
@@ -198,26 +198,10 @@ describe('the CLI on a terminal', { timeout: 120_000 }, () => {
 
   it('a slow snapshot save shows its progress and transfer rate', async () => {
     for (let i = 0; i < 4; i++) await piped(['put', `big/${i}`, 'x'.repeat(120_000)]);
-    // This proxy forwards one chunk from the member every 100 ms.
-    const slow = createServer((near) => {
-      const far = connect(Number(new URL(`http://${member.endpoint}`).port), '127.0.0.1');
-      near.pipe(far);
-      let due = Promise.resolve();
-      far.on('data', (piece) => {
-        due = due.then(() => sleep(100)).then(() => void near.write(piece));
-      });
-      for (const end of [near, far])
-        end
-          .on('error', () => undefined)
-          .on('close', () => {
-            near.destroy();
-            far.destroy();
-          });
-    });
-    await new Promise<void>((resolve) => slow.listen(0, '127.0.0.1', resolve));
+    const slow = await Relay.start(member.endpoint);
+    slow.throttleResponses(300_000);
     try {
-      const { port } = slow.address() as AddressInfo;
-      const t = tsetcd(['snapshot', 'save', join(dir, 'slow.db')], { env: { ETCDCTL_ENDPOINTS: `127.0.0.1:${port}` } });
+      const t = tsetcd(['snapshot', 'save', join(dir, 'slow.db')], { env: { ETCDCTL_ENDPOINTS: slow.endpoint } });
       expect(await t.exit, t.text).toBe(0);
       expect(t.text).toMatch(/snapshot: [\d.]+ \w?B of [\d.]+ \w?B \(\d+ %\), [\d.]+ \w?B\/s/);
       expect(t.text).toContain('Snapshot saved');
