@@ -81,6 +81,10 @@ export const faults = {
 export const outages = Object.fromEntries(
   Object.keys(faults).map((name) => [
     `outages-${name}`,
-    { bare: true, run: ({ kind, dir }) => runIsolated(new URL('measure.mjs', import.meta.url), [name, kind, dir]) },
+    {
+      bare: true,
+      run: ({ kind, dir, members }) =>
+        runIsolated(new URL('measure.mjs', import.meta.url), [name, kind, dir], members[0].program),
+    },
   ]),
 );

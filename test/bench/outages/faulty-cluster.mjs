@@ -17,10 +17,13 @@ const hubAddress = '10.9.9.9';
 const addressOf = (i) => `10.9.0.${i + 1}`;
 const ip = (words) => execFileSync('ip', words.split(' '));
 
-/** Runs a script in network, mount and process namespaces of its own. Returns the JSON that it prints. Needs root. */
-export async function runIsolated(script, args) {
+/**
+ * Runs a script in network, mount and process namespaces of its own. Returns the JSON that it prints. Needs root.
+ * @param program  the build for its members, if not the default one
+ */
+export async function runIsolated(script, args, program = process.env.TSETCD_PROGRAM) {
   const unshare = ['--net', '--pid', '--mount-proc', '--kill-child', process.execPath, fileURLToPath(script)];
-  const options = { timeout: runMsMax, killSignal: 'SIGKILL' };
+  const options = { timeout: runMsMax, killSignal: 'SIGKILL', env: { ...process.env, TSETCD_PROGRAM: program } };
   return JSON.parse((await promisify(execFile)('unshare', [...unshare, ...args], options)).stdout);
 }
 

@@ -15,6 +15,10 @@ export const topologies = {
 export const latency = Object.fromEntries(
   Object.keys(topologies).map((name) => [
     `latency-${name}`,
-    { bare: true, run: ({ kind, dir }) => runIsolated(new URL('latency.mjs', import.meta.url), [name, kind, dir]) },
+    {
+      bare: true,
+      run: ({ kind, dir, members }) =>
+        runIsolated(new URL('latency.mjs', import.meta.url), [name, kind, dir], members[0].program),
+    },
   ]),
 );
