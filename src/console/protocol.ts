@@ -606,8 +606,10 @@ export interface ConsoleMethods {
     params: { readonly left: JsonBytes; readonly right: JsonBytes };
     answer: KeyDiffList & { readonly same: number };
   };
-  /** Returns the revision that was current at a given time. `second` is that time, in seconds since 1970. */
-  /** `nowMs` is the browser's clock, which the members' clocks must agree with. */
+  /**
+   * Returns the revision that was current at a given time. `second` is that time, in seconds since 1970. `nowMs` is the
+   * browser's clock, which the members' clocks must agree with.
+   */
   revisionAt: { params: { readonly second: number; readonly nowMs?: number }; answer: { readonly revision: number } };
   history: {
     params: { readonly key: JsonBytes };

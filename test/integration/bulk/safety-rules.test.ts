@@ -2,9 +2,11 @@
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { inspect } from 'node:util';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { Auth, Cluster, Maintenance } from '../../../src/api/gen/methods.ts';
 import { errors, RpcError } from '../../../src/api/status.ts';
+import { FailoverConnection } from '../../../src/client/connection.ts';
 import { NetworkClusterAccess } from '../../../src/console/network-access.ts';
 import { checkPermissionText } from '../../../src/console/permission-text.ts';
 import type { AdminOperation, KeyBatchOperation } from '../../../src/console/protocol.ts';
@@ -242,6 +244,27 @@ byBothRoutes(
   async (route) => {
     await cli.put({ 'a/k': 'x'.repeat(1.5 * 1024 * 1024 - 1000) });
     expect(await route()).toContain('is too large');
+  },
+);
+
+byBothRoutes(
+  'leaves a key alone that has changed since the plan',
+  { command: () => command('rollback a/ --to=1'), console: () => runBatch({ what: 'rollback', prefix: 'a/', to: 1 }) },
+  async (route) => {
+    await cli.put({ 'a/changed': 'mine', 'a/unchanged': 'mine' });
+    const { call } = FailoverConnection.prototype;
+    const spy = vi
+      .spyOn(FailoverConnection.prototype, 'call')
+      .mockImplementation(async function (method, request, options) {
+        if (inspect(request, { depth: null }).includes('requestDeleteRange')) {
+          spy.mockRestore();
+          await cli.put({ 'a/changed': 'theirs' });
+        }
+        return call.call(this, method, request, options);
+      });
+    atTestEnd(() => spy.mockRestore());
+    await route();
+    await expect.poll(() => cli.pairs('a/')).toEqual({ 'a/changed': 'theirs' });
   },
 );
 

@@ -9,6 +9,7 @@ import { connect } from '../../../src/client/index.ts';
 import { ScriptedMember } from '../../integration/commands/scripted-member.ts';
 import { TestCA } from '../../support/certificates.ts';
 import { freePorts, scratch, startSingleMember } from '../../support/member.ts';
+import { Relay } from '../../support/net/relay.ts';
 import { browserPath, row, startUi } from './browser.ts';
 import { FaultProxy, listen } from './fault-proxy.ts';
 import { useConsole } from './fixture.ts';
@@ -188,6 +189,23 @@ describe.skipIf(browserPath === undefined)('the console', () => {
     await page.goto(ui.url);
     await page.locator('.top.protected', { hasText: 'production' }).waitFor();
     await page.context().close();
+  });
+
+  it('starts while the cluster is silent, although it cannot tell whether that is a protected one', async () => {
+    const [endpoint = ''] = fixture.client.endpoints;
+    const home = scratch();
+    onTestFinished(() => home.remove());
+    mkdirSync(join(home.dir, 'tsetcd'));
+    const contexts = { production: { protected: true, endpoints: endpoint } };
+    writeFileSync(join(home.dir, 'tsetcd/contexts.json'), JSON.stringify({ contexts }), { mode: 0o600 });
+    const silent = await Relay.start(endpoint);
+    onTestFinished(() => silent.close());
+    silent.freeze();
+    vi.stubEnv('XDG_CONFIG_HOME', home.dir);
+    const timeouts = ['--dial-timeout=1h', '--command-timeout=1h'];
+    const ui = await startUi(silent.endpoint, [], timeouts).finally(() => vi.unstubAllEnvs());
+    onTestFinished(ui.stop);
+    expect(ui.url).toMatch(/^http:\/\/127\.0\.0\.1:\d+\//);
   });
 
   it('causes no failed logins when it is shared and has a client certificate', async () => {
