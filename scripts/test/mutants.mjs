@@ -15,7 +15,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join, relative } from 'node:path';
+import { basename, dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { flagsOf, misuse } from '../lib/flags.mjs';
 import { Compiler, mistakesIn } from './mutants/mistakes.mjs';
@@ -241,10 +241,15 @@ const times = new Map(existsSync(timesFile) ? Object.entries(JSON.parse(readFile
 /** For a file that has never run, estimate one second per ten kilobytes. */
 const timeOf = (file) => times.get(file) ?? (textOf.get(file)?.length ?? 0) / 10;
 
-/** Sorts test files: first those that import `source` itself, then those that import from its directory, then by time. */
+/**
+ * Sorts test files: first those that import `source`, import from its directory, or share the first word of its name,
+ * and then by time.
+ */
 function sortTests(files, source) {
+  const [word] = basename(source).split(/[-.]/);
   const countMatches = (file) =>
-    [source, `${dirname(source)}/`].filter((path) => textOf.get(file).includes(path)).length;
+    [source, `${dirname(source)}/`].filter((path) => textOf.get(file).includes(path)).length +
+    Number(basename(file).startsWith(word));
   return files.toSorted((a, b) => countMatches(b) - countMatches(a) || timeOf(a) - timeOf(b));
 }
 
