@@ -39,6 +39,7 @@ it.each([
   ['http://10.0..4:2380', '10.0..4 is not a valid IP address'],
   ['http://10.0.0.08:2380', '10.0.0.08 is not a valid IP address'],
   ['http://10.0.0.4:65536', 'the port 65536 is not between 1 and 65535'],
+  ['http://:23x0', 'invalid port ":23x0" after host'],
   ['http://[fe80::5%eth0]:2380', 'invalid URL escape "%et"'],
   ['http://[10.0.0.4]:2380', 'invalid IP-literal'],
   ['http:// a:2380', 'invalid character " " in host name'],

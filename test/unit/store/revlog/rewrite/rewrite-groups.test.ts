@@ -4,6 +4,7 @@ import {
   chooseNextRewrite,
   type RewriteCandidate,
   planRewriteGroups,
+  rewriteMarginBytes,
 } from '../../../../../src/store/revlog/rewrite/rewrite-groups.ts';
 
 const segmentBytes = 6400;
@@ -80,4 +81,12 @@ describe('chooseNextRewrite', () => {
   it('picks nothing if it would use the space reserved for commits', () => {
     expect(chooseNextRewrite(groups, segmentBytes, 199 + spare)).toEqual({ files: undefined, needed: 200 + spare });
   });
+});
+
+it.each([
+  { copyMiB: 0, marginMiB: 1 },
+  { copyMiB: 10, marginMiB: 5 },
+  { copyMiB: 60, marginMiB: 16 },
+])('a rewrite that copies $copyMiB MiB needs a margin of $marginMiB MiB', ({ copyMiB, marginMiB }) => {
+  expect(rewriteMarginBytes(copyMiB * 2 ** 20, 64 * 2 ** 20)).toBe(marginMiB * 2 ** 20);
 });
