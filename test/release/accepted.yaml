@@ -11,3 +11,7 @@
   release: '15ac1c8d'
   name: disk-stall lockP99Ms
   ceiling: 12000
+- reason: An addition. The work of `withLock` gets a signal as a second argument, which it need not declare.
+  part: surface
+  release: '384de74e'
+  name: 'type changed or removed: tsetcd withLock(3): needs 1 arguments'
