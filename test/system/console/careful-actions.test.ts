@@ -191,7 +191,7 @@ describe.skipIf(browserPath === undefined)('the console', () => {
     await page.context().close();
   });
 
-  it('starts while the cluster is silent, although it cannot tell whether that is a protected one', async () => {
+  it('prints its URL although the member list for the protected-context check never arrives', async () => {
     const [endpoint = ''] = fixture.client.endpoints;
     const home = scratch();
     onTestFinished(() => home.remove());
