@@ -14,7 +14,7 @@ import {
   rangeText,
   watchOptions,
 } from './harness.ts';
-import { CorruptRowError, type MvccReadError } from '../../../../src/server/mvcc/errors.ts';
+import { CorruptRowError, type MvccReadError, RowRepairPendingError } from '../../../../src/server/mvcc/errors.ts';
 
 interface Damage {
   readonly h: Harness;
@@ -267,4 +267,10 @@ test('hashByRev fails on a corrupt row and leaves no scan open', () => {
   h.store.hashByRev(0, (error, hash) => answers.push([error?.code, hash]));
   h.clock.drain();
   expect([answers, reported.length, h.backend.openScans]).toEqual([[['damaged-row', undefined]], 1, 0]);
+});
+
+test('a put over a corrupt row that is being repaired throws, so that it is retried', () => {
+  const { h } = setUp({ isFetched: true });
+  h.put('k', 'bad');
+  expect(() => h.put('k', 'new')).toThrow(RowRepairPendingError);
 });
