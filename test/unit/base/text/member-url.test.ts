@@ -51,6 +51,18 @@ it.each([
   expect(parseMemberUrl(url)).toEqual({ kind: 'undialable', reason });
 });
 
+it.each([
+  ['http://a:2380', undefined],
+  ['https://[fd00::5]:2380', undefined],
+  ['unix:///run/a.sock', undefined],
+  ['http://a', 'URL address does not have the form "host:port": http://a'],
+  ['http://[fd00::5]', 'URL address does not have the form "host:port": http://[fd00::5]'],
+  ['http://a:2380/', 'URL must not contain a path: http://a:2380/'],
+  ['tcp://a:2380', 'URL scheme must be http, https, unix, or unixs: tcp://a:2380'],
+])("findMemberUrlRefusal gives etcd's answer to %j", (url, refusal) => {
+  expect(findMemberUrlRefusal(url)).toBe(refusal);
+});
+
 it('describeUnusablePeerUrls also names variables, pasted dashes and port 0', () => {
   expect(describeUnusablePeerUrls(['http://$HOST:1', 'http://a:10', 'http://a–b:1', 'http://a:0'])).toEqual([
     '"http://$HOST:1" cannot be dialled: invalid character "$" in host name',

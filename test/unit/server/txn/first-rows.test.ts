@@ -75,6 +75,30 @@ it('a descending read of ordered rows takes only a few comparisons per row', () 
   expect(comparisons / count).toBeLessThan(4);
 });
 
+it.each([false, true])(
+  'the second scan of a large range with ties asks for no value (descending: %s)',
+  (isDescending) => {
+    const page = Array.from({ length: 1000 }, () => KeyValue.encode({ key: bytes('k'), modRevision: 5 }));
+    const { select } = toRangeQuery(
+      RangeRequest.decode(
+        RangeRequest.encode({
+          sortTarget: Target.MOD,
+          sortOrder: isDescending ? Order.DESCEND : Order.ASCEND,
+          limit: 1,
+        }),
+      ),
+    );
+    const scansWantValues: boolean[] = [];
+    const readPages = ({ isUnwanted }) => {
+      if (isUnwanted) scansWantValues.push(!isUnwanted({ version: 1, createRevision: 5, modRevision: 5 }));
+      // Too many sort keys for the first scan to record.
+      return Array.from({ length: 140 }, () => page);
+    };
+    expect(runStepsToCompletion(select(readPages)).kvs).toHaveLength(2);
+    expect(scansWantValues).toEqual([true, false]);
+  },
+);
+
 it('a sorted read in a transaction does not count the rest of its range for each page', () => {
   const h = new Harness();
   const pages = 8;
@@ -147,6 +171,13 @@ describe('a range that filters or sorts by revision', () => {
       using reads = vi.spyOn(h.backend, 'read');
       const { kvs } = read(toRequest({ sortTarget: Target.MOD, sortOrder: Order.DESCEND, limit: 1 }));
       expect(kvs).toMatchObject([{ modRevision: newest, value: { length: 500 } }]);
+      expect(reads.mock.calls.length).toBeLessThan(keys / 2);
+    });
+
+    it('also skips the values of rows that were overwritten after the revision that it reads', () => {
+      using reads = vi.spyOn(h.backend, 'read');
+      const { kvs } = read(toRequest({ sortTarget: Target.MOD, sortOrder: Order.DESCEND, limit: 1, revision: 201 }));
+      expect(kvs).toMatchObject([{ modRevision: 201, value: { length: 500 } }]);
       expect(reads.mock.calls.length).toBeLessThan(keys / 2);
     });
 
