@@ -1,6 +1,6 @@
 // Takes screenshots of the console: `npm run build`, then `node test/system/console/screenshots.mjs [DIRECTORY]`.
 // With DIRECTORY, every view is captured at three widths, in the light and dark themes. Without it, the documentation's
-// screenshots are regenerated.
+// screenshots are regenerated, which needs pngquant.
 import { execFileSync, spawn } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -193,7 +193,10 @@ async function shoot(page, name, [width, height], colorScheme) {
   await page.emulateMedia({ colorScheme });
   await page.mouse.move(0, 0);
   await page.waitForTimeout(500);
-  await page.screenshot({ path: join(images, `${name}.png`) });
+  const path = join(images, `${name}.png`);
+  await page.screenshot({ path });
+  // The npm package contains the documentation's images, and its size is limited.
+  if (directory === undefined) execFileSync('pngquant', ['--force', '--ext=.png', '--strip', '--nofs', path]);
 }
 
 const browser = await chromium.launch({
