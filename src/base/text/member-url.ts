@@ -94,7 +94,16 @@ export interface MemberUrlProblem {
   readonly reason: string;
 }
 
-export function findUndialableUrls(urls: readonly string[]): MemberUrlProblem[] {
+/** A gRPC proxy lists itself as a member. Its client URL is any endpoint, usually without a scheme, and is not checked. */
+export function findUndialableMemberUrls(member: {
+  readonly peerURLs: readonly string[];
+  readonly clientURLs: readonly string[];
+}): MemberUrlProblem[] {
+  const clientUrls = member.clientURLs.filter((url) => /^(https?:\/\/|unixs?:)/i.test(url));
+  return findUndialableUrls([...member.peerURLs, ...clientUrls]);
+}
+
+function findUndialableUrls(urls: readonly string[]): MemberUrlProblem[] {
   return urls.flatMap((url) => {
     const address = parseMemberUrl(url);
     const reason = address.kind === 'undialable' ? address.reason : findOddCharacter(url, address);

@@ -25,7 +25,7 @@ import {
 } from './observation.ts';
 import { findSilentMembers } from './silent-members.ts';
 import { canonicalEndpointAddress } from '../../wire/channel-options.ts';
-import { findUndialableUrls, type MemberUrlProblem } from '../../base/text/member-url.ts';
+import { findUndialableMemberUrls, type MemberUrlProblem } from '../../base/text/member-url.ts';
 
 /** The health of one member. */
 export interface MemberHealth {
@@ -125,7 +125,7 @@ export function classifyMembers(
     const at = met.find((s) => s.status !== undefined) ?? met[0] ?? perhaps.find(didEndpointRespond);
     const seen = isConnectedToPeers(m.ID, observations);
     const apartFrom = links.get(m.ID)?.filter((id) => linksLater.get(m.ID)?.includes(id) === true) ?? [];
-    const invalidUrls = findUndialableUrls([...m.peerURLs, ...m.clientURLs]);
+    const invalidUrls = findUndialableMemberUrls(m);
     const about = {
       id: m.ID,
       name: m.name,

@@ -16,7 +16,7 @@ import { rankClients } from '../../api/client-ranking.ts';
 import { Usage, type UsageResponse } from '../../api/gen/tsetcdpb.ts';
 import type { ClientLoad } from '../../api/client-load.ts';
 import { mapWithConcurrency } from '../../bulk/map-concurrently.ts';
-import { describeUrlProblem, findUndialableUrls } from '../../base/text/member-url.ts';
+import { describeUrlProblem, findUndialableMemberUrls } from '../../base/text/member-url.ts';
 
 /** Timeout of a status call, ms. A healthy member responds immediately. */
 const statusMs = 2_000;
@@ -122,7 +122,7 @@ export async function handleClusterState({
       name: m.name,
       peerUrls: m.peerURLs,
       clientUrls: m.clientURLs,
-      urlProblems: findUndialableUrls([...m.peerURLs, ...m.clientURLs]).map(describeUrlProblem),
+      urlProblems: findUndialableMemberUrls(m).map(describeUrlProblem),
       learner: m.isLearner,
     };
     if (m.clientURLs.length === 0) return line;

@@ -5,7 +5,7 @@ import {
   decodeIpv6Zone,
   describeUnusablePeerUrls,
   findMemberUrlRefusal,
-  findUndialableUrls,
+  findUndialableMemberUrls,
   parseMemberUrl,
 } from '../../../../src/base/text/member-url.ts';
 import { parseWebUrl } from '../../../../src/base/text/web-url.ts';
@@ -31,7 +31,7 @@ it.each([
   ['unixs:///run/100% a.sock', { kind: 'unix', isSecure: true, path: '/run/100% a.sock' }],
 ])('parseMemberUrl reads the address of %j', (url, address) => {
   expect(parseMemberUrl(url)).toEqual(address);
-  expect(findUndialableUrls([url])).toEqual([]);
+  expect(findUndialableMemberUrls({ peerURLs: [url], clientURLs: [url] })).toEqual([]);
 });
 
 it.each([
@@ -63,6 +63,16 @@ it.each([
   expect(findMemberUrlRefusal(url)).toBe(refusal);
 });
 
+it.each([
+  { list: 'clientURLs', url: '127.0.0.1:23790', problems: 0 },
+  { list: 'clientURLs', url: 'proxy.test:23790', problems: 0 },
+  { list: 'clientURLs', url: 'http://10.0.0.444:2379', problems: 1 },
+  { list: 'clientURLs', url: 'unix://', problems: 1 },
+  { list: 'peerURLs', url: '127.0.0.1:2380', problems: 1 },
+])('findUndialableMemberUrls finds $problems problems with $url in $list', ({ list, url, problems }) => {
+  expect(findUndialableMemberUrls({ peerURLs: [], clientURLs: [], [list]: [url] })).toHaveLength(problems);
+});
+
 it('describeUnusablePeerUrls also names variables, pasted dashes and port 0', () => {
   expect(describeUnusablePeerUrls(['http://$HOST:1', 'http://a:10', 'http://a–b:1', 'http://a:0'])).toEqual([
     '"http://$HOST:1" cannot be dialled: invalid character "$" in host name',
@@ -89,7 +99,7 @@ it('no text makes the parser throw, and every URL that the WHATWG parser reads k
     .map(([scheme, parts]) => scheme + parts.join(''));
   const check = (url: string): void => {
     findMemberUrlRefusal(url);
-    findUndialableUrls([url]);
+    findUndialableMemberUrls({ peerURLs: [url], clientURLs: [url] });
     const host = parseWebUrl(url)?.hostname.replace(/^\[|\]$/g, '') ?? '';
     expect(parseMemberUrl(url)).toMatchObject(host === '' ? { kind: expect.any(String) } : { kind: 'tcp', host });
   };
