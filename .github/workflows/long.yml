@@ -38,10 +38,10 @@ jobs:
         part: ${{ fromJSON(inputs.parts || needs.list.outputs.parts) }}
     runs-on: ubuntu-latest
     timeout-minutes: 360
-    # The tests need root on Debian, and create namespaces and mounts.
+    # The tests need root on Debian, and create namespaces, mounts and a memory cgroup.
     container:
       image: node:22-bookworm
-      options: --privileged --init
+      options: --privileged --init --cgroupns=host
     steps:
       - uses: actions/checkout@v6
         with:

@@ -1,5 +1,5 @@
 // Tests the commands that run alongside an application, such as `register`.
-import { spawnSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import {
   chmodSync,
   lstatSync,
@@ -168,9 +168,10 @@ describe('render', () => {
     expect(work.read('out')).toBe('new');
   });
 
-  it.for(['-m u:65534:r out', '-dm u:65534:r .'])('keeps the ACL after `setfacl %s`', async (args, { skip }) => {
+  const withSetfacl = it.runIf(spawnSync('setfacl', ['--version']).status === 0);
+  withSetfacl.for(['-m u:65534:r out', '-dm u:65534:r .'])('keeps the ACL after `setfacl %s`', async (args) => {
     writeFileSync(work.path('out'), 'old', { mode: args.endsWith('out') ? 0o600 : 0o640 });
-    if (spawnSync('setfacl', args.split(' '), { cwd: work.dir }).status !== 0) skip();
+    execFileSync('setfacl', args.split(' '), { cwd: work.dir });
     const readAcl = (): string => String(spawnSync('getfacl', [work.path('out')]).stdout);
     const acl = readAcl();
     expect(await work.tsetcd(render).exit).toBe(0);
