@@ -4,6 +4,7 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { stop } from 'esbuild';
 import { writeDeclarations } from './build/declarations.mjs';
 import { buildWorkers, bundledFiles, src } from './build/esbuild.mjs';
 import { writeInventory } from './build/inventory.mjs';
@@ -50,6 +51,19 @@ export async function buildAll({ types = false } = {}) {
   } finally {
     rmSync(next, { recursive: true, force: true });
   }
+}
+
+export async function buildIfStale() {
+  if (isBuilt()) return;
+  console.error('Building; this takes half a minute or so.');
+  await buildAll();
+  // esbuild's child process holds 100 MB and would otherwise live as long as this process.
+  await stop();
+}
+
+/** Builds only the worker threads, which are all that tests of the sources load from dist/. */
+export async function buildWorkersIfStale() {
+  if (!isBuilt()) await buildWorkers(dist);
 }
 
 /** How long chunks of earlier builds are kept, since a process started from such a build may still load them. */

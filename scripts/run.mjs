@@ -6,13 +6,9 @@ import { installDependencies } from './lib/install-dependencies.mjs';
 import { top } from './lib/project.mjs';
 
 installDependencies();
-const { buildAll, isBuilt } = await import('./build.mjs');
-if (!isBuilt()) {
-  console.error('Building; this takes half a minute or so.');
-  await buildAll();
-  // esbuild's child process holds 100 MB and would otherwise live as long as this process.
-  await (await import('esbuild')).stop();
-}
+const [task, ...rest] = process.argv.slice(2);
+// The checks decide for themselves whether they need a build.
+if (task !== 'check') await (await import('./build.mjs')).buildIfStale();
 
 // A signal sent to npm kills only the shell between npm and this process. So watch for the parent to exit.
 if (process.env.npm_lifecycle_event !== undefined) {
@@ -22,7 +18,6 @@ if (process.env.npm_lifecycle_event !== undefined) {
   }, 500).unref();
 }
 
-const [task, ...rest] = process.argv.slice(2);
 if (task === 'test') {
   const { runTests } = await import('./test/tiers.mjs');
   await runTests(rest);

@@ -1,8 +1,9 @@
-// The input of `--changed[=COMMIT]`. Vitest selects the tests that import these files, directly or indirectly.
+// The input of `--changed[=COMMIT]` and `--quick[=COMMIT]`.
 import { spawnSync } from 'node:child_process';
 import { top } from '../lib/project.mjs';
 
 export const changedFlag = /^--changed(?:[= ](\w[\w./~^-]*))?$/;
+export const quickFlag = /^--quick(?:[= ](\w[\w./~^-]*))?$/;
 /** These tests read or start the program instead of importing it, so vitest would never select them. */
 export const alwaysRun = ['test/tidy.test.ts', 'test/smoke/'];
 

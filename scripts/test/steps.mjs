@@ -17,11 +17,12 @@ function parseNames(heading, output) {
 
 /**
  * Runs a command. Its output is streamed, or with `buffered` printed when it exits. A command that fails without a
- * summary line counts as one failure.
+ * summary line counts as one failure. With `argv`, that program runs without a shell, and `command` only names the step.
  */
-export function runStep(command, { buffered = false } = {}) {
+export function runStep(command, { buffered = false, argv } = {}) {
   const started = Date.now();
-  const child = spawn(command, { shell: true, stdio: ['ignore', 'pipe', 'pipe'] });
+  const [program, ...args] = argv ?? [command];
+  const child = spawn(program, args, { shell: argv === undefined, stdio: ['ignore', 'pipe', 'pipe'] });
   let output = '';
   for (const stream of [child.stdout, child.stderr])
     stream.setEncoding('utf8').on('data', (text) => {

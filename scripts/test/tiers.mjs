@@ -183,3 +183,6 @@ class QuietReporter {
     }
   }
 }
+
+// Run directly, it does not build first.
+if (process.argv[1] === import.meta.filename) await runTests(process.argv.slice(2));

@@ -1,0 +1,58 @@
+import { describe, expect, it } from 'vitest';
+import { planQuickCheck } from '../../scripts/test/quick-plan.mjs';
+
+const files = {
+  'README.md': '',
+  'src/lease/lessor.ts': '',
+  'src/lease/queue.ts': '',
+  'src/wire/port.ts': '',
+  'src/wire/listener.ts': '',
+  'src/host/workers.ts': "new URL('../../dist/workers/a.cjs')",
+  'test/unit/lease/lessor.test.ts': "import '../../support/member.ts';",
+  'test/unit/lease/lessor-expiry.test.ts': '',
+  'test/unit/lease/lessors.test.ts': '',
+  'test/integration/wire/port.test.ts': "import { a } from '../../../src/host/workers.ts';",
+  'test/integration/wire/listener.test.ts': "import { a } from '../../support/cluster.ts';",
+  'test/support/cluster.ts': "import { b } from './member.ts';",
+  'test/support/member.ts': "import { a } from './cluster.ts'; spawn('bin/tsetcd');",
+  'test/system/drill.test.ts': '',
+};
+const tests = Object.keys(files).filter((path) => path.endsWith('.test.ts'));
+const plan = (...changed) => planQuickCheck({ changed, tests, read: (path) => files[path] });
+
+describe('the quick check', () => {
+  it("runs the tests at a source's mirrored path, with their topics", () => {
+    expect(plan('src/lease/lessor.ts')).toMatchObject({
+      tests: ['test/unit/lease/lessor.test.ts', 'test/unit/lease/lessor-expiry.test.ts'],
+      needsBuild: false,
+      untested: [],
+    });
+  });
+
+  it('runs a changed test, and only names a changed system test', () => {
+    expect(plan('test/unit/lease/lessors.test.ts', 'test/system/drill.test.ts')).toMatchObject({
+      tests: ['test/unit/lease/lessors.test.ts'],
+      systemTests: ['test/system/drill.test.ts'],
+    });
+  });
+
+  it('names the changed code that no test mirrors', () => {
+    expect(plan('src/lease/queue.ts', 'test/support/cluster.ts', 'README.md')).toMatchObject({
+      tests: [],
+      untested: ['src/lease/queue.ts', 'test/support/cluster.ts'],
+    });
+  });
+
+  it('builds only if a test or one of its helpers uses the built program', () => {
+    expect(plan('src/wire/port.ts').needsBuild).toBe(false);
+    expect(plan('src/wire/listener.ts').needsBuild).toBe(true);
+  });
+
+  it('neither lints nor runs a deleted file', () => {
+    expect(plan('src/old.ts', 'test/unit/old.test.ts', 'README.md')).toMatchObject({
+      present: ['README.md'],
+      code: [],
+      tests: [],
+    });
+  });
+});
