@@ -226,6 +226,8 @@ export class PeerStreamReader {
   #refused(response: IncomingMessage, done: (text: string) => void): void {
     const { own, onRemoved, log, peer } = this.#options;
     const status = response.statusCode ?? 0;
+    // The peer's former address may belong to another member by now. Only a new connection looks its name up again.
+    const { socket } = response;
     let text = '';
     response.setEncoding('utf8');
     response.on('data', (d: string) => {
@@ -233,6 +235,7 @@ export class PeerStreamReader {
     });
     response.on('error', (error) => done(error.message));
     response.on('end', () => {
+      socket.destroy();
       const reason = text.trim();
       if (status === 410) {
         onRemoved();

@@ -140,3 +140,25 @@ it('PeerStreamReader drops messages that were buffered while the process was pau
     close();
   }
 });
+
+it.each([404, 412, 503])('PeerStreamReader looks the peer up again after a refusal with status %i', async (status) => {
+  const server = createServer((_request, response) => response.writeHead(status).end('another member'));
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  let lookups = 0;
+  const lookup: LookupFunction = (_host, { all }, done) => {
+    lookups++;
+    setImmediate(() => (all ? done(null, [{ address: '127.0.0.1', family: 4 }]) : done(null, '127.0.0.1', 4)));
+  };
+  const { port } = server.address() as AddressInfo;
+  const client = new PeerClient({ urls: [`http://peer.test:${port}`], dialMs: 30_000, lookup });
+  const { reader, downs, close } = readerOf(server, { client });
+  try {
+    reader.start();
+    await until('three refusals', () => downs.length >= 3);
+    expect(downs[2]).toContain('another member');
+    expect(lookups).toBeGreaterThanOrEqual(downs.length);
+  } finally {
+    close();
+    client.close();
+  }
+});
