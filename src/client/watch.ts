@@ -9,6 +9,7 @@ import type { MessageInit } from '../api/proto-io.ts';
 import { Queue } from '../base/queue.ts';
 import { Code, errors, RpcError, type Status } from '../api/status.ts';
 import type { CallOptions, ClientStream } from '../wire/channel.ts';
+import { isWebPageStatus } from '../wire/grpc-headers.ts';
 import { isRefusedStream } from '../wire/reset-status.ts';
 import { preferredEndpoint, type BalancerEndpoint } from './balancer.ts';
 import {
@@ -567,7 +568,8 @@ export class WatchClient {
     const retry = stale || (recovery === 'retry' && wanted);
     for (const w of [...this.#watchers]) {
       w.interrupted();
-      if (!retry) {
+      // A web page answers a mistaken endpoint forever. For an established watch, it is a proxy's passing state.
+      if (!retry || (!w.confirmed && isWebPageStatus(status))) {
         this.#watchers.delete(w);
         w.end(error);
       }

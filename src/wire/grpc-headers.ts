@@ -58,8 +58,27 @@ export function formatGrpcTimeout(ms: number): string {
   return seconds < 1e8 ? `${seconds}S` : `${Math.min(Math.ceil(seconds / 3600), 99_999_999)}H`;
 }
 
-/** The gRPC status for a non-gRPC HTTP response. Source: gRPC's http-grpc-status-mapping.md. */
-export function httpStatusToGrpcCode(status: number): Code {
+const contentTypeText = 'unexpected content-type "';
+const httpStatusText = 'unexpected HTTP status code received from server: ';
+
+export const isGrpcContentType = (contentType: string): boolean => contentType.startsWith('application/grpc');
+
+/** The status of a call whose response is plain HTTP. */
+export function notGrpcStatus(httpStatus: number, contentType: string): Status {
+  const message =
+    httpStatus === 200 ? `${contentTypeText}${contentType}" received from server` : `${httpStatusText}${httpStatus}`;
+  return { code: httpStatusToGrpcCode(httpStatus), message };
+}
+
+/** Whether `notGrpcStatus` describes a web server's ordinary answer, and not a proxy's report of a temporary failure. */
+export function isWebPageStatus({ message }: Status): boolean {
+  if (!message.startsWith(httpStatusText)) return message.startsWith(contentTypeText);
+  const httpStatus = Number(message.slice(httpStatusText.length));
+  return httpStatus < 500 && httpStatus !== 408 && httpStatus !== 429;
+}
+
+/** Source: gRPC's http-grpc-status-mapping.md. */
+function httpStatusToGrpcCode(status: number): Code {
   switch (status) {
     case 400:
       return Code.Internal;

@@ -22,6 +22,7 @@ import { Code, RpcError, type Status } from '../api/status.ts';
 import { asBuffer } from '../base/bytes.ts';
 import type { CallOptions, Channel, ClientStream } from './channel.ts';
 import { verifyServerIdentity, ReloadingClientTls } from './client-tls.ts';
+import { isGrpcContentType, notGrpcStatus } from './grpc-headers.ts';
 import { Http2ErrorCode } from './h2/frames.ts';
 import { findGrpcProxyVariable } from './no-proxy.ts';
 import { OpenCalls } from './open-calls.ts';
@@ -389,8 +390,10 @@ class GrpcJsStream<Req, Res> extends StreamEndNotifier implements ClientStream<R
     // Ignore `error` events, since the same errors arrive as a `status` event. The `end` event may come later, once all
     // messages are read.
     call.on('error', () => {});
+    let headers: Metadata | undefined;
+    call.on('metadata', (metadata: Metadata) => (headers = metadata));
     call.on('status', (status: StatusObject) => {
-      this.#status = statusOf(status, this.#canceled);
+      this.#status = findPlainOkStatus(status, headers) ?? statusOf(status, this.#canceled);
       if (this.#read || this.#canceled) this.#finish(this.#status);
     });
     call.on('end', () => {
@@ -718,6 +721,18 @@ function isOutOfStreamIds({ code, details }: Pick<StatusObject, 'code' | 'detail
 
 const lostStatus: Status = { code: Code.Unavailable, message: 'error reading from server: EOF' };
 
+/**
+ * Recognizes a response with HTTP status 200 that is not gRPC. grpc-js ignores the content type, and reports a missing
+ * status or an oversized message. For any other HTTP status, it reports that instead.
+ */
+function findPlainOkStatus({ details = '', metadata }: StatusObject, headers?: Metadata): Status | undefined {
+  const isEmpty = details === 'Received HTTP status code 200';
+  const isUnreadable = details.startsWith(abandonedText) || details.startsWith('Received message larger than max');
+  if (!isEmpty && !(isUnreadable && headers !== undefined)) return undefined;
+  const contentType = String((headers ?? metadata).get('content-type')[0] ?? '');
+  return isGrpcContentType(contentType) ? undefined : notGrpcStatus(200, contentType);
+}
+
 /** Replaces the messages of client-side errors with grpc-go's. */
 function localStatus(
   status: Pick<StatusObject, 'code' | 'details'>,
@@ -753,8 +768,7 @@ function toGrpcGoStatus({ code, details }: Partial<Pick<StatusObject, 'code' | '
   if (tooLarge !== null) return receiveTooLargeStatus(Number(tooLarge[1]), Number(tooLarge[2]));
   const http = /^Received HTTP status code (\d+)$/.exec(details)?.[1];
   if (http === '200') return missingTrailersStatus;
-  if (http !== undefined)
-    return { code: code as Code, message: `unexpected HTTP status code received from server: ${http}` };
+  if (http !== undefined) return notGrpcStatus(Number(http), '');
   if (details === 'No message received') return missingResponseStatus;
   const reset = resetMessages[details] ?? /^Received RST_STREAM with code (\d+)/.exec(details)?.[1];
   if (reset !== undefined) return rstStreamToGrpcStatus(Number(reset));

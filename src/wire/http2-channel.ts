@@ -31,7 +31,7 @@ import {
   type ChannelTarget,
 } from './channel-options.ts';
 import { SocketReadBatcher } from './socket-read-batcher.ts';
-import { httpStatusToGrpcCode, formatGrpcTimeout, parseGrpcStatus } from './grpc-headers.ts';
+import { formatGrpcTimeout, isGrpcContentType, notGrpcStatus, parseGrpcStatus } from './grpc-headers.ts';
 import {
   Http2ClientConnection,
   type Http2ClientStream as H2Stream,
@@ -530,15 +530,11 @@ class Http2Call<Req, Res> extends StreamEndNotifier implements ClientStream<Req,
   /** Handles the response's headers or trailers: records the gRPC status, and rejects a response that is not gRPC. */
   #fields(fields: Http2HeaderFields): void {
     const http = Number(fields[':status'] ?? 0);
+    const contentType = fields['content-type'] ?? '';
     const status = parseGrpcStatus(fields['grpc-status'], fields['grpc-message']);
     if (status !== undefined) this.#status ??= status;
-    else if (http !== 0 && (http !== 200 || !(fields['content-type'] ?? '').startsWith('application/grpc'))) {
-      const message =
-        http === 200
-          ? `unexpected content-type "${fields['content-type'] ?? ''}" received from server`
-          : `unexpected HTTP status code received from server: ${http}`;
-      this.#reject({ code: http === 200 ? Code.Unknown : httpStatusToGrpcCode(http), message });
-    }
+    else if (http !== 0 && (http !== 200 || !isGrpcContentType(contentType)))
+      this.#reject(notGrpcStatus(http, contentType));
   }
 
   /** Called when everything has arrived; a paused reader may still have messages to read. */
