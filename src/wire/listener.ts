@@ -15,6 +15,7 @@ import {
   type TLSSocket,
 } from 'node:tls';
 import { type Log, silentLog } from '../base/log.ts';
+import { readPeerCertificate } from '../host/platform/peer-certificate.ts';
 import type { CallPeerInfo } from './call.ts';
 import { Http1Binding } from './http1.ts';
 import type { HttpHandler, UpgradeHandler } from './http.ts';
@@ -353,7 +354,7 @@ export class ClientListener {
     const decide = (reason: string | undefined): void => {
       if (socket.destroyed) return;
       if (reason !== undefined) {
-        const verified = socket.authorized ? parseAltNames(socket.getPeerX509Certificate()?.subjectAltName) : {};
+        const verified = socket.authorized ? parseAltNames(readPeerCertificate(socket)?.subjectAltName) : {};
         this.#rejected(socket, reason, verified);
         this.#alert(socket, raw);
       } else {

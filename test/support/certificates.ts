@@ -68,6 +68,8 @@ export class TestCA {
       readonly keyUsage?: string;
       readonly isRsa?: boolean;
       readonly digest?: string;
+      /** In hexadecimal; random by default. */
+      readonly serial?: string;
     } = {},
   ): CertKeyPair {
     const { cn = name, san, usage = 'serverAuth,clientAuth', days = 10, keyIds, keyUsage } = options;
@@ -90,6 +92,7 @@ export class TestCA {
       '-in',
       `${name}.csr`,
       ...from,
+      ...(options.serial === undefined ? [] : ['-set_serial', `0x${options.serial}`]),
       `-${options.digest ?? 'sha256'}`,
       '-out',
       `${name}.pem`,

@@ -43,6 +43,9 @@ export const pausesSocketsCheaply: boolean = !isBun;
 /** Whether `node:http` parses the body of an upgrade request, instead of leaving it on the socket. Also true for Bun. */
 export const consumesUpgradeBody: boolean = Number.parseInt(process.versions.node, 10) >= 26;
 
+/** Whether `getPeerX509Certificate` leaks the chain that the peer has sent. Node 20 and 22 do, and 26 does not. */
+export const leaksPeerCertificates: boolean = !isBun && Number.parseInt(process.versions.node, 10) < 26;
+
 /** The script that `process.execPath` needs to start this program again; undefined for an executable. */
 export function findProgramScript(): string | undefined {
   return isCompiled || process.getBuiltinModule('node:sea')?.isSea() === true ? undefined : process.argv[1];

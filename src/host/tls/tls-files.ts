@@ -19,6 +19,7 @@ import {
   type TLSSocket,
 } from 'node:tls';
 import type { Log } from '../../base/log.ts';
+import { readPeerCertificate } from '../platform/peer-certificate.ts';
 import {
   parseSubjectAltNames,
   opensslErrorToGoText,
@@ -39,9 +40,9 @@ import {
 } from '../../base/pem.ts';
 import { keyUsageLimitText, type LoadedCertificate, type TlsInfo } from '../../base/tls-info.ts';
 import { hostsFilePath } from '../platform/paths.ts';
-import { resolverCachesAnswers } from '../platform/runtime.ts';
+import { leaksPeerCertificates, resolverCachesAnswers } from '../platform/runtime.ts';
 import { TlsFilesError } from './tls-files-error.ts';
-import { crlBytesMax, isRevoked, normalizeCertSerial, parseRevokedSerials } from './crl.ts';
+import { crlBytesMax, isRevoked, normalizeCertSerial, parseFirstIssuer, parseRevokedSerials } from './crl.ts';
 import { parsePemCertificates } from '../../base/text/pem-certificates.ts';
 import { checkCipherSuites } from './cipher-suites.ts';
 import { findWeakSignature, hasUnsupportedKeyUsage, checkMemberIdentity } from '../platform/certificate-rules.ts';
@@ -100,6 +101,7 @@ export class TlsFiles {
   /** The last logged error, so that it is not repeated at each handshake. */
   #failure = '';
   #crlStamp = '';
+  #crlIssuer = '';
   #revoked: ReadonlySet<string> = new Set();
 
   /** Reads the files. @throws TlsFilesError with etcd's message */
@@ -172,7 +174,7 @@ export class TlsFiles {
   verifyServer(socket: TLSSocket, host?: string): string | undefined {
     // Read the name first: on the client side, Node returns the certificate only once.
     const common = readCommonName(socket);
-    const certificate = socket.getPeerX509Certificate();
+    const certificate = readPeerCertificate(socket);
     if (host !== undefined && !this.#options.selfSigned) {
       const named = socket.authorized || certificate === undefined || isCertValidForHost(certificate, parseHost(host));
       const wrong =
@@ -269,7 +271,7 @@ export class TlsFiles {
 
   #verify(socket: TLSSocket, sanLookup: LookupFunction | undefined): string | undefined | Promise<string | undefined> {
     if (!this.#requiresClientCert) return undefined;
-    const certificate = socket.getPeerX509Certificate();
+    const certificate = readPeerCertificate(socket);
     if (certificate === undefined) return "tls: client didn't provide a certificate";
     const wrong = this.#checkChain(socket, certificate, 'client');
     if (wrong !== undefined) return `tls: failed to verify certificate: ${wrong}`;
@@ -309,7 +311,9 @@ export class TlsFiles {
       const stamp = statFingerprint([crlFile]);
       if (stamp === '' || stamp !== this.#crlStamp) {
         this.#crlStamp = '';
-        this.#revoked = parseRevokedSerials(readFile(crlFile, crlBytesMax));
+        const lists = readFile(crlFile, crlBytesMax);
+        this.#revoked = parseRevokedSerials(lists);
+        this.#crlIssuer = parseFirstIssuer(lists);
         this.#crlStamp = stamp;
       }
     } catch (error) {
@@ -318,9 +322,17 @@ export class TlsFiles {
     let at: X509Certificate | undefined = certificate;
     for (let i = 0; at !== undefined && i < chainMax; i++, at = at.issuerCertificate) {
       const serial = normalizeCertSerial(at.serialNumber);
-      if (isRevoked(this.#revoked, at)) return `transport: certificate serial ${BigInt(`0x${serial}`)} revoked`;
+      if (i === 0 ? isRevoked(this.#revoked, at) : this.#isIssuerRevoked(at))
+        return `transport: certificate serial ${BigInt(`0x${serial}`)} revoked`;
     }
     return undefined;
+  }
+
+  /** A trusted CA that the peer may not have sent is not revoked by sharing its serial number with a revoked leaf. */
+  #isIssuerRevoked(ca: X509Certificate): boolean {
+    if (!isRevoked(this.#revoked, ca)) return false;
+    if (!leaksPeerCertificates || !this.#current().trusted.all.some(({ raw }) => raw.equals(ca.raw))) return true;
+    return ca.subject !== ca.issuer && isRevoked(this.#revoked, ca, this.#crlIssuer);
   }
 }
 

@@ -211,7 +211,7 @@ describe('a member with client TLS', () => {
         const s = connectTls(
           { host: '127.0.0.1', port: Number(new URL(secureUrl).port), rejectUnauthorized: false },
           () => {
-            resolve(s.getPeerX509Certificate()?.subject ?? '');
+            resolve(`CN=${s.getPeerCertificate().subject.CN}`);
             s.destroy();
           },
         );

@@ -91,13 +91,18 @@ describe('TlsFiles reloading', () => {
 
   it('reloads a changed CRL and rejects connections while it is malformed', () => {
     const serial = (path: string): string => new X509Certificate(readFileSync(path)).serialNumber;
+    const raw = (path: string): Buffer => new X509Certificate(readFileSync(path)).raw;
     /** Fakes a TLS socket. As in Node, its peer certificate links to the issuer's certificate. */
     const peer = (path: string, signedBy?: string): TLSSocket => {
       const issuerCertificate =
         signedBy === undefined ? undefined : { serialNumber: serial(signedBy), issuerCertificate: undefined };
       return {
         authorized: true,
-        getPeerCertificate: () => ({ subject: {} }),
+        getPeerCertificate: () => ({
+          subject: {},
+          raw: raw(path),
+          issuerCertificate: signedBy && { raw: raw(signedBy) },
+        }),
         getPeerX509Certificate: () => ({ serialNumber: serial(path), issuerCertificate }),
       } as unknown as TLSSocket;
     };

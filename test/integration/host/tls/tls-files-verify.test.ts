@@ -50,7 +50,7 @@ function socket(pair: CertKeyPair | undefined, { error, cn, from = '127.0.0.1' }
     authorizationError: error,
     remoteAddress: from,
     getPeerX509Certificate: () => certificate,
-    getPeerCertificate: () => ({ subject: { CN: cn } }),
+    getPeerCertificate: () => ({ subject: { CN: cn }, raw: certificate?.raw }),
   } as unknown as TLSSocket;
 }
 
