@@ -72,6 +72,8 @@ interface CallBase {
 export interface ConnectionLoad {
   /** Number of large reads in progress on this connection; handlers limit it. */
   largeReads: number;
+  /** How many of those wait only for their own client to read, and so must not hold back the others. */
+  readonly blockedReads?: number;
   /** True if this connection's responses have reached their memory limit, so no further large read starts. */
   readonly isFull?: boolean;
   /** Asks the client to open a new connection. Its open calls continue. */

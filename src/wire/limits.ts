@@ -73,6 +73,12 @@ export interface WireLimits {
    * `streamHighWaterBytes`.
    */
   readonly queuedHighWaterBytes: number;
+  /**
+   * Bytes of responses that wait only for their own stream's window, and count towards neither of those two limits: per
+   * connection, and across all. A watch that catches up sends about 16 MiB at a time, so four of those fit.
+   */
+  readonly connectionBlockedBytesMax: number;
+  readonly blockedBytesMax: number;
   /** Calls of one connection that may wait because of queued output; further ones are refused. */
   readonly deferredCallsMax: number;
   /**
@@ -133,6 +139,8 @@ export const defaultWireLimits: WireLimits = {
   streamHighWaterBytes: 65_536,
   connectionHighWaterBytes: 2_097_152,
   queuedHighWaterBytes: 33_554_432,
+  connectionBlockedBytesMax: 83_886_080,
+  blockedBytesMax: 134_217_728,
   deferredCallsMax: 2_000,
   socketHighWaterBytes: 262_144,
   stalledMs: 120_000,

@@ -147,8 +147,9 @@ export class GrpcServer {
   openCalls = 0;
   /** Number of open streams on all connections, including those without a call. */
   openStreams = 0;
-  /** Bytes of waiting output on all connections. */
+  /** Bytes of waiting output on all connections, and apart from those, of blocked streams; see h2/send-backlog.ts. */
   queuedBytes = 0;
+  blockedBytes = 0;
 
   constructor(options: GrpcServerOptions) {
     this.limits = options.limits;

@@ -491,5 +491,7 @@ export function wireLimitsFromConfig(config: ServerConfig, processMetrics?: Proc
     }),
     connectionsMax: clientLimitWithPeerPorts(config.listenPeerUrls.length, descriptors),
     recvMessageBytesMax: config.maxRequestBytes + 512 * 1024,
+    // This is the default, unless the memory limit is low.
+    blockedBytesMax: 2 * config.bufferBytes,
   };
 }

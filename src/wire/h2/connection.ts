@@ -9,6 +9,7 @@
 import type { Socket } from 'node:net';
 import type { Timer } from '../../base/clock.ts';
 import { IntMap } from '../../base/int-map.ts';
+import { invariant } from '../../base/invariant.ts';
 import type { ConnectionLoad, CallPeerInfo } from '../call.ts';
 import type { HttpHandler } from '../http.ts';
 import { KeepalivePolicy } from '../keepalive.ts';
@@ -38,6 +39,7 @@ import { HpackDecoder, type HpackEntry } from './hpack-decoder.ts';
 import { areValidTrailers, readGrpcTimeoutMs } from './request-head.ts';
 import { Http2Stream } from './stream.ts';
 import { RecentStreamIds } from './recent-stream-ids.ts';
+import { SendBacklog } from './send-backlog.ts';
 import {
   grantThrottledWindows,
   shouldBeginThrottling,
@@ -162,7 +164,7 @@ export class Http2ServerConnection implements ConnectionLoad, FrameReceiver, Fra
   /** Streams that have data to send, oldest first, starting at `#sendAt`. */
   #sendList: Http2Stream[] = [];
   #sendAt = 0;
-  #queuedBytes = 0;
+  readonly backlog: SendBacklog;
   largeReads = 0;
   /** Calls deferred until the connection is no longer congested, oldest first. */
   readonly #deferred = new Set<Http2Stream>();
@@ -202,6 +204,7 @@ export class Http2ServerConnection implements ConnectionLoad, FrameReceiver, Fra
     this.#heads = new RequestHeadCache(host.grpc);
     this.#socket = socket;
     this.writer = new FrameWriter(this, host.writers);
+    this.backlog = new SendBacklog(limits, host.grpc);
     this.nowMs = clock.mono();
     this.#acceptedMs = this.nowMs;
     this.#isReaderStalled = createStalledReaderCheck(socket, limits);
@@ -245,19 +248,13 @@ export class Http2ServerConnection implements ConnectionLoad, FrameReceiver, Fra
     return this.#streams.size;
   }
 
-  /** The total number of bytes queued for sending on this connection's streams. */
-  get queuedBytes(): number {
-    return this.#queuedBytes;
+  get blockedReads(): number {
+    return this.backlog.blockedReads;
   }
 
   /** Whether so much output is queued that new calls and large responses must wait. */
   get congested(): boolean {
-    const { limits } = this;
-    const free =
-      this.host.grpc.queuedBytes > limits.queuedHighWaterBytes
-        ? limits.streamHighWaterBytes
-        : limits.connectionHighWaterBytes;
-    return this.#queuedBytes > free;
+    return this.backlog.isCongested(this.#sendWindow);
   }
 
   // ---- start, stop and timeouts
@@ -329,6 +326,8 @@ export class Http2ServerConnection implements ConnectionLoad, FrameReceiver, Fra
 
   #sweepStream(stream: Http2Stream, nowMs: number): void {
     const { limits } = this;
+    // The limits on blocked streams may have space for it by now.
+    this.backlog.update(stream);
     // Waiting for a window is not the client's delay.
     if (this.isThrottled && stream.isReceiving && stream.grantedBytes <= 0) stream.bodyProgressMs = nowMs;
     if (isBodyOverdue(stream, limits, nowMs))
@@ -356,13 +355,14 @@ export class Http2ServerConnection implements ConnectionLoad, FrameReceiver, Fra
   }
 
   #abortStreams(): void {
-    for (const stream of this.#streams.values()) stream.abort();
+    for (const stream of this.#streams.values()) {
+      this.backlog.remove(stream);
+      stream.abort();
+    }
     this.host.grpc.openStreams -= this.#streams.size;
     this.#streams.clear();
     this.#sendList = [];
     this.#sendAt = 0;
-    this.host.grpc.queuedBytes -= this.#queuedBytes;
-    this.#queuedBytes = 0;
     this.#deferred.clear();
   }
 
@@ -784,7 +784,7 @@ export class Http2ServerConnection implements ConnectionLoad, FrameReceiver, Fra
           stream.sendWindow += change;
           if (stream.sendWindow > flowWindowBytesMax)
             throw new H2Error(Http2ErrorCode.flowControlError, 'window too large');
-          if (change > 0) this.#wake(stream);
+          this.#onStreamWindow(stream);
         });
       }
     }
@@ -849,7 +849,7 @@ export class Http2ServerConnection implements ConnectionLoad, FrameReceiver, Fra
       this.#sendWindow += increment;
       if (this.#sendWindow > flowWindowBytesMax)
         throw new H2Error(Http2ErrorCode.flowControlError, 'connection window too large');
-      if (this.#hasSendList) this.markDirty();
+      if (this.#hasSendList || this.#deferred.size > 0) this.markDirty();
       return;
     }
     const stream = this.#streams.get(id);
@@ -865,7 +865,7 @@ export class Http2ServerConnection implements ConnectionLoad, FrameReceiver, Fra
     }
     stream.sendWindow += increment;
     if (stream.sendWindow > flowWindowBytesMax) this.#streamError(stream, Http2ErrorCode.flowControlError);
-    else this.#wake(stream);
+    else this.#onStreamWindow(stream);
   }
 
   // ---- streams
@@ -901,7 +901,7 @@ export class Http2ServerConnection implements ConnectionLoad, FrameReceiver, Fra
   #forget(stream: Http2Stream): void {
     if (!this.#streams.delete(stream.id)) return;
     this.host.grpc.openStreams--;
-    if (stream.queuedBytes > 0) this.queued(-stream.queuedBytes);
+    if (stream.queuedBytes > 0) this.backlog.remove(stream);
     if (this.#deferred.size === 0 && !this.isThrottled) return;
     this.#deferred.delete(stream);
     // Schedule a flush, which starts deferred calls and resumes uploads if there is space now.
@@ -938,12 +938,8 @@ export class Http2ServerConnection implements ConnectionLoad, FrameReceiver, Fra
 
   consumeSendWindow(length: number): void {
     this.#sendWindow -= length;
+    invariant(this.#sendWindow >= 0, "DATA stays within the connection's window");
     this.#windowUpdates.earn(4);
-  }
-
-  queued(bytes: number): void {
-    this.#queuedBytes += bytes;
-    this.host.grpc.queuedBytes += bytes;
   }
 
   get #hasSendList(): boolean {
@@ -958,15 +954,17 @@ export class Http2ServerConnection implements ConnectionLoad, FrameReceiver, Fra
     this.markDirty();
   }
 
-  /** Called when a stream's window has opened. */
-  #wake(stream: Http2Stream): void {
-    if (stream.queuedBytes > 0) this.wantSend(stream);
+  /** Called when the peer has changed a stream's window. */
+  #onStreamWindow(stream: Http2Stream): void {
+    if (stream.queuedBytes === 0) return;
+    this.backlog.update(stream);
+    this.wantSend(stream);
   }
 
   /**
    * Writes queued DATA round-robin, one frame per stream, as far as the windows and the socket allow. The loop
    * terminates because each step writes some bytes or removes a stream from the list; a stream returns to the list only
-   * after it sent something or its window opened (`#wake`).
+   * after it sent something or its window opened (`#onStreamWindow`).
    */
   #pump(): void {
     const list = this.#sendList;
@@ -978,8 +976,6 @@ export class Http2ServerConnection implements ConnectionLoad, FrameReceiver, Fra
       const n = stream.sendable ? stream.writeSome(this.#sendWindow) : 0;
       if (n === 0) continue;
       this.consumeSendWindow(n);
-      this.#queuedBytes -= n;
-      this.host.grpc.queuedBytes -= n;
       this.sent();
       if (stream.sendable) {
         stream.inSendList = true;
@@ -1017,7 +1013,7 @@ export class Http2ServerConnection implements ConnectionLoad, FrameReceiver, Fra
 
   #beginDeferred(): void {
     for (const stream of this.#deferred) {
-      if (this.#queuedBytes * 2 > this.limits.connectionHighWaterBytes) return;
+      if (!this.backlog.isRelieved(this.#sendWindow)) return;
       this.beginNow(stream);
     }
   }

@@ -3,6 +3,7 @@
  * exchange.
  */
 import type { Timer } from '../../base/clock.ts';
+import { invariant } from '../../base/invariant.ts';
 import type { ProtoCodec } from '../../api/proto-io.ts';
 import { Code, type Status } from '../../api/status.ts';
 import { encodeGrpcMessageHeader } from '../grpc-headers.ts';
@@ -25,6 +26,7 @@ import {
 import { type FrameWriter, inlineCopyBytesMax } from './frame-writer.ts';
 import { HttpExchange } from './http-exchange.ts';
 import type { RequestHead } from './request-head.ts';
+import type { BacklogStream, SendBacklog } from './send-backlog.ts';
 import type { HttpHandler } from '../http.ts';
 import type { WireLimits } from '../limits.ts';
 import { type IncomingBody, recordBodyProgress } from '../transfer-limits.ts';
@@ -60,18 +62,18 @@ export interface StreamConnection extends ConnectionLoad {
   readonly initialWindowBytes: number;
   markDirty(): void;
   readonly writer: FrameWriter;
+  readonly backlog: SendBacklog;
   resetStream(stream: Http2Stream, code: Http2ErrorCode): void;
   removeStream(stream: Http2Stream): void;
   sent(): void;
   windowUpdate(id: number, increment: number): void;
   maySend(length: number): boolean;
   consumeSendWindow(length: number): void;
-  queued(bytes: number): void;
   wantSend(stream: Http2Stream): void;
   beginNow(stream: Http2Stream): void;
 }
 
-export class Http2Stream implements CallTransport, IncomingBody, ThrottledStream {
+export class Http2Stream implements CallTransport, IncomingBody, ThrottledStream, BacklogStream {
   readonly id: number;
   readonly connection: StreamConnection;
   readonly head: RequestHead;
@@ -92,6 +94,8 @@ export class Http2Stream implements CallTransport, IncomingBody, ThrottledStream
   #queue: Uint8Array[] = noQueue;
   #queueAt = 0;
   queuedBytes = 0;
+  promisedBytes = 0;
+  blocked: BacklogStream['blocked'] = undefined;
   /** Whether the stream is in the connection's list of streams with data to send. */
   inSendList = false;
   /** When this stream's queued output last made progress, in monotonic ms. Used to detect a stalled client. */
@@ -323,6 +327,10 @@ export class Http2Stream implements CallTransport, IncomingBody, ThrottledStream
     this.connection.windowUpdate(this.id, increment);
     this.recvWindow += increment;
     this.#uncredited -= increment;
+    invariant(
+      this.recvWindow + this.#uncredited === this.connection.limits.streamWindowBytes,
+      "each received byte is taken from the stream's window once, and returned once",
+    );
   }
 
   #credit(): void {
@@ -410,12 +418,16 @@ export class Http2Stream implements CallTransport, IncomingBody, ThrottledStream
     if (this.localClosed) return;
     this.connection.sent();
     if (!this.headersSent) this.#writeHeaders();
+    this.promisedBytes = bytes;
     this.#enqueuePrefix(bytes, false);
   }
 
   sendMore(parts: readonly Uint8Array[], last: boolean): void {
     if (this.localClosed) return;
-    for (const part of parts) if (part.length > 0) this.#enqueue(part);
+    for (const part of parts) {
+      this.promisedBytes -= part.length;
+      if (part.length > 0) this.#enqueue(part);
+    }
     if (last) this.#endAfterQueue(undefined);
   }
 
@@ -508,7 +520,7 @@ export class Http2Stream implements CallTransport, IncomingBody, ThrottledStream
     if (this.#queue === noQueue) this.#queue = [];
     this.#queue.push(chunk);
     this.queuedBytes += chunk.length;
-    this.connection.queued(chunk.length);
+    this.connection.backlog.update(this, chunk.length);
     this.connection.wantSend(this);
   }
 
@@ -548,6 +560,7 @@ export class Http2Stream implements CallTransport, IncomingBody, ThrottledStream
       }
       this.queuedBytes -= length;
       this.sendWindow -= length;
+      connection.backlog.update(this, -length);
       this.progressMs = connection.nowMs;
       if (ends) {
         this.localClosed = true;

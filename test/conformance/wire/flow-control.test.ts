@@ -463,7 +463,7 @@ describe('HTTP/2 flow control', () => {
         client.socket.destroy();
         // Clear the handlers' log, which would otherwise grow with every case.
         seen.calls.length = seen.streams.length = seen.cancels.length = 0;
-        if (grpc.openCalls !== 0 || grpc.openStreams !== 0 || grpc.queuedBytes !== 0 || binding.connections !== 0)
+        if (grpc.openCalls || grpc.openStreams || grpc.queuedBytes || grpc.blockedBytes || binding.connections)
           throw new Error('something is left');
       } catch (error) {
         throw new Error(`seed ${seed0 + i}: ${(error as Error).message}`, { cause: error });

@@ -753,7 +753,7 @@ describe('HTTP/2 server connection', () => {
   });
 
   it('does not defer streams or methods with small responses under back-pressure', async () => {
-    open({ connectionHighWaterBytes: 1_000_000 });
+    open({ connectionHighWaterBytes: 1_000_000, connectionBlockedBytesMax: 1_000_000 });
     send(call(1, 'big:2000000'), call(3, 'abc'));
     const put = message(KV.put.request.encode({ key: Buffer.from('k'), value: Buffer.from('value') }));
     send(headers(5, END_HEADERS, grpcFields(KV.put.path)), frame(DATA, END_STREAM, 5, put));
@@ -801,8 +801,55 @@ describe('HTTP/2 server connection', () => {
     expect(socket.take().some((f) => f.id === 3 && f.flags === (END_HEADERS | END_STREAM))).toBe(true);
   });
 
+  describe('a response whose own window is closed', () => {
+    const openConnectionWindow = (): void => send(frame(WINDOW, 0, 0, u32(2 ** 30)));
+
+    it('holds up no other call, and does not count towards the total of queued bytes', async () => {
+      open({ connectionHighWaterBytes: 1_000_000, queuedHighWaterBytes: 1_000_000 });
+      openConnectionWindow();
+      send(call(1, 'big:2000000'), call(3, 'big:2000000'), call(5, 'abc'));
+      await nextTurn();
+      expect(dataBytes(socket.take(), 5)).toBeGreaterThan(0);
+      expect(grpc.queuedBytes).toBe(0);
+    });
+
+    it.each(['connectionBlockedBytesMax', 'blockedBytesMax'])('defers calls above %s', async (limit) => {
+      open({ connectionHighWaterBytes: 1_000_000, [limit]: 5_000_000 });
+      openConnectionWindow();
+      send(...Array.from({ length: 1_000 }, (_, i) => call(1 + 2 * i, 'big:2000000')));
+      await nextTurn();
+      expect(seen.calls.length).toBe(3);
+      // The third response takes the place of the cancelled one at the next sweep.
+      send(frame(RST, 0, 1, u32(8)));
+      clock.advance(1_000);
+      await nextTurn();
+      expect(seen.calls.length).toBe(4);
+      socket.destroy();
+      expect(grpc).toMatchObject({ queuedBytes: 0, blockedBytes: 0 });
+    });
+
+    it('counts again once it waits for the socket', async () => {
+      open({ connectionHighWaterBytes: 1_000_000 });
+      openConnectionWindow();
+      send(call(1, 'big:2000000'));
+      socket.blocked = true;
+      send(frame(WINDOW, 0, 1, u32(2 ** 30)), call(3, 'abc'));
+      await nextTurn();
+      expect(seen.calls.length).toBe(1);
+      expect(grpc.blockedBytes).toBe(0);
+    });
+
+    it("defers calls only until the connection's window opens", () => {
+      open({ connectionHighWaterBytes: 1_000_000 });
+      send(call(1, 'big:2000000'), call(3, 'abc'));
+      expect(seen.calls.length).toBe(1);
+      openConnectionWindow();
+      expect(seen.calls.length).toBe(2);
+    });
+  });
+
   it('starts deferred calls when the client cancels the response that blocked them', async () => {
-    open({ connectionHighWaterBytes: 1_000_000 });
+    open({ connectionHighWaterBytes: 1_000_000, connectionBlockedBytesMax: 1_000_000 });
     send(frame(WINDOW, 0, 0, u32(2 ** 30)), call(1, 'big:2000000'), call(3, 'abc'), call(5, 'abc'));
     await nextTurn();
     send(frame(RST, 0, 3, u32(8)), frame(RST, 0, 1, u32(8)));

@@ -156,8 +156,7 @@ function mustWait(read: ScheduledRead, { limitFactor }: ReadLane): boolean {
   const { call } = read;
   if (call?.congested === true) return true;
   const load = call?.connectionLoad;
-  return (
-    load !== undefined &&
-    ((load.isFull === true && read.hasLargeResponse()) || load.largeReads >= limitFactor * connectionReadsMax)
-  );
+  if (load === undefined) return false;
+  if (load.isFull === true && read.hasLargeResponse()) return true;
+  return load.largeReads - (load.blockedReads ?? 0) >= limitFactor * connectionReadsMax;
 }
