@@ -113,7 +113,10 @@ export interface ClientOptions {
   readonly tokens?: TokenStore | undefined;
   /** TLS settings. If given, endpoints without a scheme also use TLS. */
   readonly tls?: ChannelTls | undefined;
-  /** The timeout for connecting to an endpoint. Default 2 s, as in etcdctl. */
+  /**
+   * How long a call waits for the connection to one endpoint. Default 2 s. The attempt to connect continues for at least
+   * 20 s, as in etcd's client.
+   */
   readonly connectTimeoutMs?: number | undefined;
   /** The timeout of unary calls that do not set `timeoutMs`. Default: none. */
   readonly requestTimeoutMs?: number | undefined;

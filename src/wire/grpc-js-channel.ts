@@ -3,18 +3,15 @@
  * long-lived client.
  */
 import {
-  CallCredentials,
-  ChannelCredentials,
+  type ChannelCredentials,
   Client,
   connectivityState,
   credentials,
-  type experimental,
   Metadata,
   type ClientDuplexStream,
   type StatusObject,
 } from '@grpc/grpc-js';
-import { setMaxListeners } from 'node:events';
-import { isIP, type Socket } from 'node:net';
+import { isIP } from 'node:net';
 import type { PeerCertificate } from 'node:tls';
 import type { MethodDef } from '../api/gen/methods.ts';
 import { ProtoDecodeError, type ProtoCodec, type MessageInit } from '../api/proto-io.ts';
@@ -40,7 +37,6 @@ import {
   clientPingTimeoutMs,
   receiveTooLargeStatus,
   sendTooLargeStatus,
-  tcpKeepaliveOptions,
   decodeErrorStatus,
   dialErrorStatus,
   expectedServerName,
@@ -50,9 +46,8 @@ import {
 } from './channel-options.ts';
 import { StreamEndNotifier } from './stream-end-notifier.ts';
 import { tlsServerName } from '../base/host-port.ts';
-import { findHostAddresses } from './host-lookup.ts';
-
-type SecureConnector = experimental.SecureConnector;
+import { lookupIntervalMs } from './dial/decide.ts';
+import { GrpcJsDialer } from './dial/grpc-js-dialer.ts';
 
 /** Opens a channel; connects when first used. */
 export function connectGrpcJs(target: ChannelTarget, options: ChannelOptions): Channel {
@@ -68,8 +63,6 @@ const windowBytes = 1_048_576;
 /** Initial and maximum reconnect backoff, ms. */
 const backoffMinMs = 50;
 const backoffMaxMs = 1_000;
-/** The minimum interval between lookups of a host name, ms. With grpc-js's 30 s, sessions expire when a member moves. */
-const lookupIntervalMs = 1_000;
 /**
  * The longest single wait for a change in connection state, in ms. It is short because grpc-js's timer for this wait
  * outlives `close`, and keeps the process alive.
@@ -81,9 +74,6 @@ const waitMs = 200;
  */
 const connectErrorWaitMs = 250;
 const connectErrorLateMs = 20;
-
-/** How long the sockets of a closed channel may take to close by themselves, ms. */
-const abandonAfterMs = 1000;
 
 /** A grpc-js client, and the number of its open calls. */
 interface CountedClient {
@@ -100,17 +90,17 @@ class GrpcJsChannel implements Channel {
   readonly #retired = new Set<CountedClient>();
   readonly #options: ChannelOptions;
   readonly #open = new OpenCalls(() => this.close());
-  readonly #connections = new Connections();
+  readonly #dialer: GrpcJsDialer;
   #connecting: Promise<void> | undefined;
 
   constructor(target: ChannelTarget, options: ChannelOptions) {
     this.endpoint = target.text;
     this.#options = options;
+    this.#dialer = new GrpcJsDialer(options.connectTimeoutMs);
     const serverName = chooseServerName(target, options.tls);
-    const channelCredentials = createChannelCredentials(target, options.tls, this.#connections);
+    const channelCredentials = createChannelCredentials(target, options.tls, this.#dialer);
     this.#createClient = () =>
-      controlDialling(
-        this.#connections.abandoned,
+      this.#dialer.control(
         new Client(target.unix ? `unix:${target.address}` : target.address, channelCredentials, {
           'grpc.max_send_message_length': -1,
           'grpc.max_receive_message_length': options.receiveBytesMax,
@@ -256,7 +246,7 @@ class GrpcJsChannel implements Channel {
   close(): void {
     if (!this.#open.end()) return;
     for (const { client } of [this.#current, ...this.#retired]) closeClient(client);
-    this.#connections.close();
+    this.#dialer.close();
   }
 
   drain(done: () => void): void {
@@ -269,7 +259,7 @@ class GrpcJsChannel implements Channel {
   }
 
   get bytesRead(): number {
-    return this.#connections.bytesRead;
+    return this.#dialer.bytesRead;
   }
 
   connect(): Promise<void> {
@@ -296,7 +286,9 @@ class GrpcJsChannel implements Channel {
       const abort = (): void => fail(canceledStatus);
       const handle = { closed: () => fail(channelClosedStatus) };
       let over = false;
+      const stopWaiting = this.#dialer.addWaiter();
       const cleanUp = (): void => {
+        if (!over) stopWaiting();
         over = true;
         this.#open.forget(handle);
         signal?.removeEventListener('abort', abort);
@@ -316,7 +308,7 @@ class GrpcJsChannel implements Channel {
           this.#options.failFast === true &&
           channel.getConnectivityState(false) === connectivityState.TRANSIENT_FAILURE;
         if (Date.now() < end && !isRefused) {
-          if (unchanged !== undefined) requestLookup(channel);
+          if (unchanged !== undefined) this.#dialer.requestLookup(this.#client);
           // Do not use `waitForReady`. If the client is closed meanwhile, that makes grpc-js connect
           // once more, and it would try forever.
           channel.watchConnectivityState(channel.getConnectivityState(true), Math.min(end, Date.now() + waitMs), check);
@@ -488,49 +480,6 @@ function cancelCall(call: { cancel(): void }): void {
 }
 
 /**
- * Has grpc-js look up the host name again. By itself, it does so only after an attempt to connect has failed, which
- * takes minutes if the former address is silent. It has no public method for this.
- */
-function requestLookup(channel: unknown): void {
-  getResolver(channel).updateResolution();
-}
-
-/** The private parts of grpc-js's resolvers. Only the one for DNS has them. */
-interface ResolverInternals extends experimental.Resolver {
-  readonly port?: number;
-  /** Set if the target is an IP address. */
-  readonly ipResult?: readonly { readonly addresses: readonly object[] }[] | null;
-  lookup?: (host: string) => Promise<{ host: string; port: number }[]>;
-}
-
-function getResolver(channel: unknown): ResolverInternals {
-  type Internals = { internalChannel: { resolvingLoadBalancer: { innerResolver: ResolverInternals } } };
-  return (channel as Internals).internalChannel.resolvingLoadBalancer.innerResolver;
-}
-
-/**
- * Makes a client use the lookups of `host-lookup.ts`, in place of one system lookup for each channel. Also adds `signal`
- * to each address, which grpc-js passes to `net.connect`: it has no other way to end an attempt to connect.
- */
-function controlDialling(signal: AbortSignal, client: Client): Client {
-  const resolver = getResolver(client.getChannel());
-  for (const { addresses } of resolver.ipResult ?? [])
-    for (const address of addresses) Object.assign(address, { signal });
-  // With this variable, grpc-js asks the name servers itself.
-  if (resolver.lookup !== undefined && process.env['GRPC_NODE_USE_ALTERNATIVE_RESOLVER'] !== 'true')
-    resolver.lookup = async (host) => {
-      const { addresses, hasMoved } = await findHostAddresses(host);
-      // grpc-js leaves a connection whose address is no longer listed.
-      void hasMoved?.then((isMoved) => {
-        if (isMoved && client.getChannel().getConnectivityState(false) === connectivityState.READY)
-          resolver.updateResolution();
-      });
-      return addresses.map(({ address }) => ({ host: address, port: Number(resolver.port), signal }));
-    };
-  return client;
-}
-
-/**
  * The TLS server name (SNI) to send when grpc-js would choose an invalid one. It cannot send none, so an IP address
  * becomes `localhost`.
  */
@@ -543,103 +492,14 @@ function chooseServerName(target: ChannelTarget, tls: ChannelTls | undefined): s
   return tlsServerName(host) === host ? undefined : tlsServerName(host) || 'localhost';
 }
 
-/** Tracks a channel's sockets, because grpc-js leaks sockets that connect while its client is closing. */
-class Connections {
-  readonly #sockets = new Set<Socket>();
-  readonly #abandon = new AbortController();
-  /** Fires shortly after `close`. A socket that still dials a silent address would keep the process alive for minutes. */
-  readonly abandoned: AbortSignal = this.#abandon.signal;
-  #closed = false;
-
-  constructor() {
-    setMaxListeners(0, this.abandoned);
-  }
-
-  /**
-   * Tracks a new socket until it closes.
-   * @throws Error if the channel is already closed; the socket is then destroyed
-   */
-  add(socket: Socket): void {
-    if (this.#closed) {
-      socket.destroy();
-      throw new Error('the channel is closed');
-    }
-    if (this.#sockets.has(socket)) return;
-    this.#sockets.add(socket);
-    socket.once('close', () => this.#sockets.delete(socket));
-  }
-
-  get bytesRead(): number {
-    let bytes = 0;
-    for (const socket of this.#sockets) bytes += socket.bytesRead;
-    return bytes;
-  }
-
-  close(): void {
-    this.#closed = true;
-    setTimeout(() => this.#abandon.abort(), abandonAfterMs).unref();
-    // Calls cancelled in this event loop turn send their cancellations in the next turn. Close the sockets only after
-    // that.
-    setImmediate(() =>
-      setImmediate(() => {
-        for (const socket of this.#sockets) socket.destroySoon();
-      }),
-    );
-  }
-}
-
-/**
- * Adds what grpc-js has no option for: TCP keepalive, current certificates for each new connection, and access to the
- * sockets, whose byte counts tell a slow link from a hung member. These methods are outside its stable API, so
- * package.json pins its version.
- */
-class Credentials extends ChannelCredentials {
-  readonly #getCredentials: () => ChannelCredentials;
-  readonly #secure: boolean;
-  readonly #connections: Connections;
-
-  /** @param of  called for each new connection */
-  constructor(secure: boolean, connections: Connections, of: () => ChannelCredentials) {
-    super();
-    this.#secure = secure;
-    this.#connections = connections;
-    this.#getCredentials = of;
-  }
-
-  override _isSecure(): boolean {
-    return this.#secure;
-  }
-
-  override _equals(other: ChannelCredentials): boolean {
-    return this === other;
-  }
-
-  override _createSecureConnector(...about: Parameters<ChannelCredentials['_createSecureConnector']>): SecureConnector {
-    const callCredentials = about[2] ?? CallCredentials.createEmpty();
-    return {
-      connect: async (socket) => {
-        this.#connections.add(socket);
-        socket.setKeepAlive(tcpKeepaliveOptions.keepAlive, tcpKeepaliveOptions.keepAliveInitialDelay);
-        const connector = this.#getCredentials()._createSecureConnector(...about);
-        const made = await connector.connect(socket);
-        this.#connections.add(made.socket);
-        return made;
-      },
-      waitForReady: () => Promise.resolve(),
-      getCallCredentials: () => callCredentials,
-      destroy: () => {},
-    };
-  }
-}
-
 function createChannelCredentials(
   target: ChannelTarget,
   tls: ChannelTls | undefined,
-  connections: Connections,
+  dialer: GrpcJsDialer,
 ): ChannelCredentials {
   if (!target.secure) {
     const plain = credentials.createInsecure();
-    return new Credentials(false, connections, () => plain);
+    return dialer.createCredentials(false, () => plain);
   }
   const name = tls?.serverName ?? expectedServerName(target);
   const verify =
@@ -650,7 +510,7 @@ function createChannelCredentials(
   const certificates = new ReloadingClientTls(tls, { ciphers: process.env['GRPC_SSL_CIPHER_SUITES'] });
   // Report unusable certificates now rather than at the first connection.
   certificates.current();
-  return new Credentials(true, connections, () =>
+  return dialer.createCredentials(true, () =>
     credentials.createFromSecureContext(certificates.current().context, verify),
   );
 }

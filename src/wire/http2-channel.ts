@@ -6,9 +6,11 @@ import { connect as connectSocket, type OnReadOpts, type Socket } from 'node:net
 import type { MethodDef } from '../api/gen/methods.ts';
 import { ProtoDecodeError, type MessageInit } from '../api/proto-io.ts';
 import { Code, RpcError, type Status } from '../api/status.ts';
-import { AddressOrder } from './address-order.ts';
 import type { CallOptions, Channel, ClientStream } from './channel.ts';
 import type { ReloadingClientTls } from './client-tls.ts';
+import { systemDialClock } from './dial/dial-clock.ts';
+import { findUsableAddresses } from './dial/host-lookup.ts';
+import { type Attempt, ConnectRace, ConnectTimeoutError } from './dial/race.ts';
 import { OpenCalls } from './open-calls.ts';
 import { rstStreamToGrpcStatus } from './reset-status.ts';
 import {
@@ -50,11 +52,6 @@ export function connectHttp2(target: ChannelTarget, options: ChannelOptions): Ch
 /** Initial and maximum backoff after a refused connection, ms. */
 const backoffMinMs = 50;
 const backoffMaxMs = 1_000;
-/**
- * The minimum time allowed for connecting to each IP address of a host name, in ms. This is Node's default, which is
- * too short for a distant member, so half of the connect timeout is used if that is longer.
- */
-const familyMsMin = 250;
 /** Messages up to this size are copied, so that a value that the caller keeps does not retain a whole socket read. */
 const copiedBytesMax = 2048;
 /** A response up to this size, such as a chunk of a snapshot, gets its whole buffer when its first bytes arrive. */
@@ -63,24 +60,22 @@ const responseAssemblyBytesMin = 64 * 1024;
 const streamWindowBytes = 1_048_576;
 const connectionWindowBytes = 4_194_304;
 
-/** An attempt to connect that this side aborted. */
-class ConnectAbortedError extends Error {}
-
 class Http2Channel implements Channel {
   readonly endpoint: string;
   readonly #target: ChannelTarget;
   readonly #options: ChannelOptions;
   readonly #open = new OpenCalls(() => this.close());
-  readonly #addresses = new AddressOrder();
   #session: Http2ClientConnection | undefined;
   #connecting: Promise<Http2ClientConnection> | undefined;
   /** True while an explicit `connect()` is waiting, so that attempts continue even though no call is open. */
   #wanted = false;
-  /** Aborts the current attempt to connect: its socket, or the pause before the next attempt. */
-  #giveUp: (() => void) | undefined;
+  /** The attempts under way. They outlast the callers' wait. */
+  #race: ConnectRace | undefined;
+  /** Ends the current wait of `#connectWithRetry`. */
+  #wake: ((session?: Http2ClientConnection) => void) | undefined;
   #tls: ReloadingClientTls | undefined;
   /** Why the last attempt to connect failed; undefined after a success. */
-  #lastConnectError: unknown;
+  #lastConnectError: Error | undefined;
   #pingMs: number;
 
   constructor(target: ChannelTarget, options: ChannelOptions) {
@@ -141,7 +136,8 @@ class Http2Channel implements Channel {
 
   close(): void {
     if (!this.#open.end()) return;
-    this.#giveUp?.();
+    this.#race?.abort(new Error('connection attempt canceled'));
+    this.#wake?.();
     const session = this.#session;
     this.#session = undefined;
     if (session === undefined || session.destroyed) return;
@@ -221,140 +217,135 @@ class Http2Channel implements Channel {
     const giveUp = performance.now() + this.#options.connectTimeoutMs;
     for (let backoff = backoffMinMs; ; backoff = Math.min(backoff * 2, backoffMaxMs)) {
       if (this.#open.closed) throw new RpcError(channelClosedStatus, { unsent: true });
-      try {
-        const session = await this.#attempt(giveUp - performance.now());
-        this.#lastConnectError = undefined;
-        return session;
-      } catch (error) {
-        // If we aborted this attempt ourselves, report the previous error, which is more informative.
-        const problem = error instanceof ConnectAbortedError ? (this.#lastConnectError ?? error) : error;
-        this.#lastConnectError = problem;
-        this.#addresses.markFailed();
-        const left = giveUp - performance.now();
-        // Retry even after a certificate error, as gRPC does: the server may be about to load a new certificate.
-        if (this.#options.failFast === true || left <= backoff || (this.#open.size === 0 && !this.#wanted))
-          throw new RpcError(dialErrorStatus((problem as Error).message), { cause: problem, unsent: true });
-        await new Promise<void>((resolve) => {
-          const timer = setTimeout(resolve, backoff);
-          this.#giveUp = () => {
-            clearTimeout(timer);
-            resolve();
-          };
-        });
-      }
+      const race = (this.#race ??= this.#startRace());
+      const ended = this.#wait(giveUp - performance.now());
+      race.setWanted(true);
+      const session = await ended;
+      race.setWanted(false);
+      if (session !== undefined) return session;
+      if (this.#open.closed) continue;
+      const problem = (this.#lastConnectError ??= new ConnectTimeoutError());
+      const left = giveUp - performance.now();
+      // Retry even after a certificate error, as gRPC does: the server may be about to load a new certificate.
+      if (this.#options.failFast === true || left <= backoff || (this.#open.size === 0 && !this.#wanted))
+        throw new RpcError(dialErrorStatus(problem.message), { cause: problem, unsent: true });
+      const late = await this.#wait(backoff);
+      if (late !== undefined) return late;
     }
   }
 
-  async #attempt(timeoutMs: number): Promise<Http2ClientConnection> {
-    const began = performance.now();
+  /** Waits until the race has ended, the channel is closed, or the time has passed. Returns the race's winner. */
+  #wait(ms: number): Promise<Http2ClientConnection | undefined> {
+    return new Promise((resolve) => {
+      const timer = setTimeout(() => resolve(undefined), Math.max(1, ms));
+      this.#wake = (session) => {
+        clearTimeout(timer);
+        resolve(session);
+      };
+    });
+  }
+
+  #startRace(): ConnectRace {
+    const { address, unix } = this.#target;
+    return new ConnectRace({
+      clock: systemDialClock,
+      connectTimeoutMs: this.#options.connectTimeoutMs,
+      endsUnwantedTcp: true,
+      findAddresses: () => (unix ? Promise.resolve([address]) : findUsableAddresses(splitTcpAddress(address).host)),
+      open: (found, attempt) => this.#attempt(found, attempt),
+      onFailure: (error) => {
+        // An earlier error is more informative than a timeout.
+        if (!(error instanceof ConnectTimeoutError)) this.#lastConnectError = error;
+        this.#endRace();
+      },
+    });
+  }
+
+  #endRace(winner?: Http2ClientConnection): void {
+    this.#race = undefined;
+    this.#wake?.(winner);
+  }
+
+  async #attempt(address: string, attempt: Attempt): Promise<void> {
     const { gatherMs } = this.#options;
     const reads = gatherMs === undefined ? undefined : new SocketReadBatcher(gatherMs);
-    const socket = await this.#socket(timeoutMs, reads?.onread);
-    this.#giveUp = () => socket.destroy(new ConnectAbortedError('connection attempt canceled'));
-    return new Promise((resolve, reject) => {
-      let ready = false;
-      const lost = (error: Error): void => {
-        clearTimeout(timer);
+    const socket = await this.#socket(address, attempt, reads?.onread);
+    const onBusy = (isBusy: boolean): void => {
+      if (this.#options.unrefWhenIdle === true) socket[isBusy ? 'ref' : 'unref']();
+    };
+    const session: Http2ClientConnection = new Http2ClientConnection(socket, {
+      streamWindowBytes,
+      connectionWindowBytes,
+      firstStreamId: this.#options.firstStreamId,
+      writesAfterIo: this.#options.writesAfterIo,
+      receive: reads && ((take) => reads.begin(socket, take)),
+      onBusy,
+      onClose: (error) => {
         if (this.#session === session) this.#setSession(undefined);
-        if (!ready) reject(error);
-      };
-      const onBusy = (isBusy: boolean): void => {
-        if (this.#options.unrefWhenIdle === true) socket[isBusy ? 'ref' : 'unref']();
-      };
-      const session = new Http2ClientConnection(socket, {
-        streamWindowBytes,
-        connectionWindowBytes,
-        firstStreamId: this.#options.firstStreamId,
-        writesAfterIo: this.#options.writesAfterIo,
-        receive: reads && ((take) => reads.begin(socket, take)),
-        onBusy,
-        onClose: (error) => {
-          if (error !== undefined && this.#session === session) this.#addresses.markFailed();
-          lost(error ?? new Error('connection closed'));
-        },
-        onGoaway: (code, text) => {
-          // As in grpc-go, ping half as often on the next connection.
-          if (code === Http2ErrorCode.enhanceYourCalm && text === 'too_many_pings')
-            this.#pingMs = 2 * clientPingIntervalMs(this.#pingMs);
-          if (this.#session === session) this.#setSession(undefined);
-        },
-        onReady: () => {
-          clearTimeout(timer);
-          this.#giveUp = undefined;
-          ready = true;
-          onBusy(false);
-          if (this.#open.closed) session.destroy();
-          else {
-            this.#setSession(session);
-            if (this.#options.keepaliveMs > 0)
-              keepAlive(
-                session,
-                {
-                  everyMs: clientPingIntervalMs(this.#pingMs),
-                  timeoutMs: clientPingTimeoutMs(this.#options.keepaliveTimeoutMs),
-                },
-                () => this.#options.keepaliveWithoutCalls === true || this.#open.size > 0,
-              );
-          }
-          resolve(session);
-        },
-      });
-      const timer = setTimeout(
-        () => session.destroy(new ConnectAbortedError('connection timed out')),
-        Math.max(1, timeoutMs - (performance.now() - began)),
-      );
+        attempt.fail(error ?? new Error('connection closed'));
+      },
+      onGoaway: (code, text) => {
+        // As in grpc-go, ping half as often on the next connection.
+        if (code === Http2ErrorCode.enhanceYourCalm && text === 'too_many_pings')
+          this.#pingMs = 2 * clientPingIntervalMs(this.#pingMs);
+        if (this.#session === session) this.#setSession(undefined);
+      },
+      onReady: () => {
+        if (!attempt.succeed()) return;
+        socket.ref();
+        onBusy(false);
+        this.#adopt(session);
+      },
     });
+  }
+
+  #adopt(session: Http2ClientConnection): void {
+    this.#lastConnectError = undefined;
+    this.#endRace(session);
+    this.#setSession(session);
+    if (this.#options.keepaliveMs > 0)
+      keepAlive(
+        session,
+        {
+          everyMs: clientPingIntervalMs(this.#pingMs),
+          timeoutMs: clientPingTimeoutMs(this.#options.keepaliveTimeoutMs),
+        },
+        () => this.#options.keepaliveWithoutCalls === true || this.#open.size > 0,
+      );
   }
 
   /**
    * Connects a socket. For a secure target, resolves after the handshake and the check of the
    * certificate, so that nothing is sent to an untrusted server.
    */
-  async #socket(timeoutMs: number, onread: OnReadOpts | undefined): Promise<Socket> {
+  async #socket(address: string, attempt: Attempt, onread: OnReadOpts | undefined): Promise<Socket> {
     const target = this.#target;
-    const where = target.unix ? { path: target.address } : splitTcpAddress(target.address);
-    const autoSelectFamilyAttemptTimeout = Math.max(familyMsMin, Math.floor(this.#options.connectTimeoutMs / 2));
-    const dial = {
-      ...where,
-      autoSelectFamilyAttemptTimeout,
-      ...tcpKeepaliveOptions,
-      onread,
-    };
-    if (!target.secure) return this.#addresses.dial((byName) => connectSocket({ ...dial, ...byName, noDelay: true }));
+    const where = target.unix ? { path: address } : { host: address, port: splitTcpAddress(target.address).port };
+    const dial = { ...where, ...tcpKeepaliveOptions, onread };
+    if (!target.secure) return attempt.own(connectSocket({ ...dial, noDelay: true }));
     const { tls } = this.#options;
     const [{ connect }, { ReloadingClientTls }] = await Promise.all([import('node:tls'), import('./client-tls.ts')]);
     const mine = (this.#tls ??= new ReloadingClientTls(tls)).current();
     const name = tls?.serverName ?? expectedServerName(target);
+    const socket = attempt.own(
+      connect({
+        ...dial,
+        secureContext: mine.context,
+        ALPNProtocols: ['h2'],
+        servername: tlsServerName(name),
+        // Disable Node's verification. The certificate is verified below instead, by the rules that etcd's clients use.
+        rejectUnauthorized: false,
+        checkServerIdentity: () => undefined,
+      }),
+    );
+    // `tls.connect` does not pass these options on to its socket in every Node version.
+    socket.setNoDelay(true).setKeepAlive(tcpKeepaliveOptions.keepAlive, tcpKeepaliveOptions.keepAliveInitialDelay);
     return new Promise((resolve, reject) => {
-      const socket = this.#addresses.dial((byName) =>
-        connect({
-          ...dial,
-          ...byName,
-          secureContext: mine.context,
-          ALPNProtocols: ['h2'],
-          servername: tlsServerName(name),
-          // Disable Node's verification. The certificate is verified below instead, by the rules that etcd's clients use.
-          rejectUnauthorized: false,
-          checkServerIdentity: () => undefined,
-        }),
-      );
-      this.#giveUp = () => socket.destroy(new ConnectAbortedError('connection attempt canceled'));
-      const timer = setTimeout(
-        () => socket.destroy(new ConnectAbortedError('connection timed out')),
-        Math.max(1, timeoutMs),
-      );
-      // `tls.connect` does not pass these options on to its socket in every Node version.
-      socket.setNoDelay(true).setKeepAlive(tcpKeepaliveOptions.keepAlive, tcpKeepaliveOptions.keepAliveInitialDelay);
-      socket.on('error', reject);
-      socket.on('close', () => {
-        clearTimeout(timer);
-        reject(new Error('connection closed'));
-      });
+      socket.on('close', () => reject(new Error('connection closed')));
       socket.once('secureConnect', () => {
-        clearTimeout(timer);
         const problem = tls?.insecureSkipVerify === true ? undefined : mine.findCertificateProblem(socket, name);
         if (problem === undefined) resolve(socket);
-        else socket.destroy(new Error(problem));
+        else reject(new Error(problem));
       });
     });
   }

@@ -7,7 +7,7 @@ import { parseWebUrl } from '../base/text/web-url.ts';
 export function findGrpcProxyVariable({ address, unix }: ChannelTarget, env: NodeJS.ProcessEnv): string | undefined {
   // etcdctl also reads HTTPS_PROXY, but programs rely on a direct connection while it is set.
   const variable = unix ? undefined : ['grpc_proxy', 'https_proxy'].find((name) => env[name]);
-  const url = parseWebUrl(`http://${address.replace(/^dns:(?!\d+$)\/*/, '')}`);
+  const url = parseWebUrl(`http://${address.replace(/^dns:(?!\d+$)\/*/, '').replace(/%[^\]]*\]/, ']')}`);
   if (variable === undefined || url === undefined) return variable;
   const list = env['no_grpc_proxy'] || [env['NO_PROXY'], env['no_proxy']].join();
   return bypassesProxy(url, list, 'subdomains') ? undefined : variable;

@@ -21,7 +21,7 @@ import { type ProbeOptions, type EndpointProbe, probeEndpoint } from './endpoint
 import { canonicalEndpointAddress } from '../../wire/channel-options.ts';
 import { clientClock, waitAtMost } from '../timers.ts';
 import { sleep } from '../../base/sleep.ts';
-import { findHostAddresses } from '../../wire/host-lookup.ts';
+import { findHostAddresses } from '../../wire/dial/host-lookup.ts';
 
 /** Timeout of one probe, ms. */
 const probeTimeoutMsDefault = 3_000;

@@ -23,7 +23,7 @@ import { parseEndpoint, type ClientOptions } from '../options.ts';
 import { waitAtMost } from '../timers.ts';
 import { describeInvalidPort, parseMemberUrl, portMax } from '../../base/text/member-url.ts';
 import { tlsServerName, bracketHost } from '../../base/host-port.ts';
-import { HostDial } from '../../wire/host-lookup.ts';
+import { describeDialErrors, hostLookupOptions } from '../../wire/dial/host-lookup.ts';
 
 /** Why an endpoint cannot be used. `login`: it answers, but requires a login. */
 export type ProbeFailureKind =
@@ -249,8 +249,7 @@ export function probeHttp(
   const where = target.unix ? { socketPath: target.address } : splitTcpAddress(target.address);
   // Start the timeout after loading the system's CA certificates, which is slow on a busy machine.
   const signal = AbortSignal.timeout(clampTimerDelay(probeTimeoutMs));
-  const dial = new HostDial();
-  const options: RequestOptions = { ...where, ...dial.options, path, agent: false, signal };
+  const options: RequestOptions = { ...where, ...hostLookupOptions, path, agent: false, signal };
   const beganMs = Date.now();
   let certificate: CertValidityPeriod | undefined;
   let isConnected = false;
@@ -281,7 +280,7 @@ export function probeHttp(
     }
     request.on('error', failed);
     request.on('socket', (socket) => {
-      dial.track(socket).once('connect', () => (isConnected = true));
+      describeDialErrors(socket).once('connect', () => (isConnected = true));
       socket.once('secureConnect', () => {
         // Use the legacy certificate object, since Node returns a socket's X509Certificate only once.
         const shown = (socket as TLSSocket).getPeerCertificate();

@@ -8,7 +8,7 @@ import { clampTimerDelay } from '../../base/timer-delay.ts';
 import { ClientTlsContext } from '../../wire/client-tls.ts';
 import { isHostResolvable, type ProbeOptions, type CertValidityPeriod } from './endpoint-probe.ts';
 import { describeUrlProblem, parseMemberUrl } from '../../base/text/member-url.ts';
-import { HostDial } from '../../wire/host-lookup.ts';
+import { describeDialErrors, hostLookupOptions } from '../../wire/dial/host-lookup.ts';
 
 export interface PeerPortProbe {
   readonly url: string;
@@ -63,9 +63,8 @@ export async function probePeerPort(url: string, probeOptions: ProbeOptions): Pr
     return { url, portState: 'unclear', why: describeUrlProblem({ url, reason: target.reason }) };
   if (target.kind === 'tcp' && isIP(target.host) === 0 && !(await isHostResolvable(target.host, probeOptions)))
     return { url, portState: 'unclear', why: `the name ${target.host} does not resolve on this machine` };
-  const dial = new HostDial();
   const where =
-    target.kind === 'unix' ? { path: target.path } : { host: target.host, port: target.port, ...dial.options };
+    target.kind === 'unix' ? { path: target.path } : { host: target.host, port: target.port, ...hostLookupOptions };
   return new Promise((resolve) => {
     let isOpen = false;
     let certificate: CertValidityPeriod | undefined;
@@ -82,7 +81,7 @@ export async function probePeerPort(url: string, probeOptions: ProbeOptions): Pr
           finish('open', '');
         })
       : connectTcp(where);
-    dial.track(socket);
+    describeDialErrors(socket);
     const timer = setTimeout(
       () => finish(isOpen ? 'open' : 'silent', isOpen ? '' : 'no answer'),
       clampTimerDelay(probeOptions.probeTimeoutMs),

@@ -74,7 +74,7 @@ async function examine(
   const [{ collectFacts }, { diagnoseCluster }, { findHostAddresses: lookup }] = await Promise.all([
     import('../../ops/doctor/collect-facts.ts'),
     import('../../ops/doctor/diagnose.ts'),
-    import('../../wire/host-lookup.ts'),
+    import('../../wire/dial/host-lookup.ts'),
   ]);
   let client;
   try {

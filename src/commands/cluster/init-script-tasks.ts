@@ -43,7 +43,7 @@ export async function runScriptTask(inv: CommandInvocation, task: string, dir: s
 async function runAddMembers(inv: CommandInvocation, wanted: readonly DirectoryMember[]): Promise<void> {
   const [{ addMembers }, { findHostAddresses: lookup }] = await Promise.all([
     import('../../ops/init/add-members.ts'),
-    import('../../wire/host-lookup.ts'),
+    import('../../wire/dial/host-lookup.ts'),
   ]);
   inv.readEnvironment();
   const client = await inv.clientOptions();

@@ -1,5 +1,6 @@
 /** Finds endpoints in DNS SRV records for the gateway and the gRPC proxy, and verifies their TLS certificates. */
 import { connect } from 'node:tls';
+import { describeDialErrors, hostLookupOptions } from '../../wire/dial/host-lookup.ts';
 import type { Log } from '../../base/log.ts';
 import { discoverClients, formatSrvAddress, type DiscoveredEndpoint } from '../../host/srv.ts';
 import { memberCheckOptions } from '../../host/platform/certificate-rules.ts';
@@ -55,6 +56,7 @@ function tlsFailure(
   return new Promise((resolve) => {
     const socket = connect({
       ...memberCheckOptions,
+      ...hostLookupOptions,
       host: record.target,
       port: record.port,
       servername: tlsServerName(domain),
@@ -66,6 +68,8 @@ function tlsFailure(
     };
     socket.setTimeout(checkMs, () => done(`failed to connect ${formatSrvAddress(record)} (i/o timeout)`));
     socket.once('secureConnect', () => done());
-    socket.once('error', (error) => done(`failed to connect ${formatSrvAddress(record)} (${error.message})`));
+    describeDialErrors(socket).once('error', (error) =>
+      done(`failed to connect ${formatSrvAddress(record)} (${error.message})`),
+    );
   });
 }

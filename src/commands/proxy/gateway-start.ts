@@ -1,4 +1,5 @@
 /** `gateway start`: creates a gateway from the flags. */
+import { decodeIpv6Zone } from '../../base/text/member-url.ts';
 import { createLog, openLogSink } from '../../host/log/log.ts';
 import { onStopSignal } from '../../host/process.ts';
 import { RealClock } from '../../host/real-clock.ts';
@@ -10,7 +11,7 @@ import { writeStderr, writeStdout } from '../process/output.ts';
 import { discoverProxyEndpoints } from './discover.ts';
 import { formatListenError, neverResolvingExitCode, notifySystemdReady, parseTcpAddress } from '../process/daemon.ts';
 import type { GatewayFlags } from './commands.ts';
-import { findHostAddresses } from '../../wire/host-lookup.ts';
+import { findHostAddresses } from '../../wire/dial/host-lookup.ts';
 
 /**
  * If the retry delay is 0, members that were down are tried again after this time, ms, as in etcd.
@@ -44,7 +45,7 @@ export async function startGateway({ flags }: CommandInvocation<GatewayFlags>): 
   if (targets.length === 0) {
     for (const endpoint of flags.strings('endpoints')) {
       const address = /^[a-z]+:\/\/([^/]+)/.exec(endpoint)?.[1] ?? endpoint;
-      const parts = parseTcpAddress(address);
+      const parts = parseTcpAddress(decodeIpv6Zone(address));
       if (parts === undefined) return refuse(`error parsing endpoint ${JSON.stringify(address)}`);
       targets.push({ ...parts, priority: 0, weight: 0 });
     }
@@ -59,10 +60,9 @@ export async function startGateway({ flags }: CommandInvocation<GatewayFlags>): 
     return refuse(`failed to resolve listen host: ${listen.host}\n`);
   }
   for (const { host, port } of targets) {
-    let addresses: string[];
+    let addresses: readonly string[];
     try {
-      // This also gives the gateway a last known address of each member.
-      addresses = (await findHostAddresses(host)).addresses.map(({ address }) => address);
+      addresses = await findHostAddresses(host);
     } catch {
       return refuse(`failed to resolve endpoint host: ${host}\n`);
     }

@@ -1,6 +1,5 @@
 /** `grpc-proxy start`: creates a proxy from the flags. */
-import { request as httpRequest, type IncomingMessage } from 'node:http';
-import { request as httpsRequest } from 'node:https';
+import type { IncomingMessage } from 'node:http';
 import { X509Certificate } from 'node:crypto';
 import { hostname } from 'node:os';
 import type { Log } from '../../base/log.ts';
@@ -30,7 +29,7 @@ import { discoverProxyEndpoints } from './discover.ts';
 import { formatListenError, neverResolvingExitCode, notifySystemdReady, parseTcpAddress } from '../process/daemon.ts';
 import type { GrpcProxyFlags } from './commands.ts';
 import type { FlagName } from '../cli/spec.ts';
-import { buildMemberRequestOptions } from '../../wire/fetch-text.ts';
+import { getFromMember } from '../../wire/fetch-text.ts';
 
 /** Twice the shortest interval of pings that etcd accepts by default. */
 const defaultKeepaliveMs = 10_000;
@@ -405,11 +404,8 @@ function createMetricsFetcher(
         response.on('end', () => resolve(text));
         response.on('error', reject);
       };
-      const send = url.startsWith('https:') ? httpsRequest : httpRequest;
-      const request = send(url, buildMemberRequestOptions(url, tls), done);
-      request.setTimeout(metricsMs, () => request.destroy(new Error('timeout')));
-      request.on('error', reject);
-      request.end();
+      const request = getFromMember(url, tls, metricsMs, done);
+      request.on('timeout', () => request.destroy(new Error('timeout'))).on('error', reject);
     });
   };
 }

@@ -6,6 +6,10 @@ import type { LookupFunction } from 'node:net';
 
 export const isLocalhost = (host: string): boolean => /^localhost\.?$/i.test(host);
 
+/** The flags with which `net.connect` calls `dns.lookup`. */
+export const getDialHints = (): number =>
+  process.platform === 'win32' ? 0 : process.getBuiltinModule('node:dns').ADDRCONFIG;
+
 const lookup: LookupFunction = (host, options, done) =>
   process.getBuiltinModule('node:dns').lookup(host, { ...options, hints: 0 }, done);
 

@@ -26,11 +26,14 @@ export interface LookupResult {
 /** DNS as configured in `resolv.conf`, which is read again when it changes. */
 export class SystemDns {
   readonly #path: string;
+  readonly #endsAtFailure: boolean;
   #text = '';
   #resolver: Resolver;
   #conf: ResolvConf = parseResolvConf('', hostname());
 
-  constructor(path: string) {
+  /** @param endsAtFailure  only a nonexistent name leads to the next search domain, where another host may have it */
+  constructor(path: string, { endsAtFailure = false } = {}) {
+    this.#endsAtFailure = endsAtFailure;
     this.#path = path;
     this.#resolver = new Resolver(resolverOptions);
   }
@@ -44,12 +47,17 @@ export class SystemDns {
       const candidate = names[i];
       if (candidate === undefined) return done({ addresses: [], problem });
       resolveAddresses(resolver, candidate, (found) => {
-        if (found.addresses.length > 0) return done(found);
+        if (found.addresses.length > 0 || (this.#endsAtFailure && found.problem !== undefined)) return done(found);
         problem ??= found.problem;
         next(i + 1);
       });
     };
     next(0);
+  }
+
+  /** Fails the queries under way. */
+  cancel(): void {
+    this.#resolver.cancel();
   }
 
   #refresh(): void {

@@ -415,7 +415,9 @@ async function unknownPeers(
   { unseen, isWorking }: { readonly unseen: string[]; readonly isWorking: boolean },
 ): Promise<DoctorFacts['unknownPeers']> {
   const urls = members.flatMap((m) => m.peerURLs.map((url) => ({ member: m.ID, url, host: urlHostname(url) })));
-  const named = urls.filter(({ host }) => host !== '' && isIP(host) === 0).slice(0, endpointsMax);
+  const named = urls
+    .filter(({ url, host }) => !/^unix/i.test(url) && host !== '' && isIP(host) === 0)
+    .slice(0, endpointsMax);
   const known = await Promise.all(named.map(({ host }) => isHostResolvable(host, probeOptions)));
   const unknown = named.filter((_, i) => known[i] === false).map(({ member, url }) => ({ member, url }));
   if (unknown.length === 0) return [];

@@ -1,6 +1,7 @@
 /** Reaches the pods of a release by their names in the headless Service, which also lists pods that are not ready. */
 import { lookup } from 'node:dns/promises';
 import { connect } from 'node:tls';
+import { hostLookupOptions } from '../../wire/dial/host-lookup.ts';
 import { Cluster, Lease, type MethodDef } from '../../api/gen/methods.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
 import { Client } from '../../client/client.ts';
@@ -132,7 +133,12 @@ export class PodCluster {
     if (names.scheme === 'https')
       return (await this.#options.peers().members([names.url(ordinal, 'peer', 'http')], probeMs)) !== undefined;
     // Nothing is sent or trusted: only the handshake matters.
-    const socket = connect({ host: names.host(ordinal), port: podPorts.peer, rejectUnauthorized: false });
+    const socket = connect({
+      host: names.host(ordinal),
+      port: podPorts.peer,
+      ...hostLookupOptions,
+      rejectUnauthorized: false,
+    });
     const handshake = new Promise<boolean>((resolve) => {
       socket.on('secureConnect', () => resolve(true)).on('error', () => resolve(false));
     });

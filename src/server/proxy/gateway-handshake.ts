@@ -10,7 +10,7 @@ import type { Clock } from '../../base/clock.ts';
 import { http2Preface } from '../../wire/h2/frames.ts';
 
 /** How long a member may take to answer a handshake, ms. */
-const handshakeTimeoutMs = 1500;
+export const handshakeTimeoutMs = 1500;
 /** The gateway reads no more from a client before a member has answered, in bytes. A TLS ClientHello takes about 2 kB. */
 const heldBytesMax = 64 * 1024;
 const tlsHandshakeRecord = 0x16;

@@ -4,14 +4,14 @@
  * A frozen member still accepts connections, and is recognized by a handshake that it does not answer
  * (`gateway-handshake.ts`).
  */
-import { connect, createServer, type Server, type Socket } from 'node:net';
+import { connect, createServer, type Server, type Socket, type TcpNetConnectOpts } from 'node:net';
 import { bracketHost, toListenOptions } from '../../base/host-port.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
 import type { Random } from '../../base/random.ts';
 import { formatDuration } from '../../base/duration.ts';
-import { GatewayHandshake } from './gateway-handshake.ts';
-import { HostDial } from '../../wire/host-lookup.ts';
+import { GatewayHandshake, handshakeTimeoutMs } from './gateway-handshake.ts';
+import { describeDialErrors, hostLookupOptions } from '../../wire/dial/host-lookup.ts';
 
 /**
  * Maximum number of client connections; further ones are closed at once. Each needs two sockets.
@@ -125,7 +125,8 @@ export class TcpGateway {
     this.#clients++;
     this.#track(client);
     client.on('close', () => this.#clients--);
-    this.#dial(new GatewayHandshake(client, this.#clock), this.#remotes, () => client.destroy());
+    const handshake = new GatewayHandshake(client, this.#clock);
+    void this.#dial(handshake, this.#remotes).then((isAccepted) => isAccepted || client.destroy());
   }
 
   #track(socket: Socket): void {
@@ -133,49 +134,58 @@ export class TcpGateway {
     socket.on('close', () => this.#sockets.delete(socket));
   }
 
-  /** Offers a client to the first of `untried` that accepts. Inactive members come last: they may have restarted. */
-  #dial(handshake: GatewayHandshake, untried: readonly Remote[], onNoneAccepts?: () => void): void {
-    if (!handshake.isPending) return;
+  /**
+   * Offers a client to the first of `untried` that accepts, and resolves with false if none does. Inactive members come
+   * last: they may have restarted. The next member is dialled beside one whose name or address is silent.
+   */
+  #dial(handshake: GatewayHandshake, untried: readonly Remote[]): Promise<boolean> {
+    if (!handshake.isPending) return Promise.resolve(true);
     const remote = this.#pick(untried.filter((r) => r.active)) ?? this.#pick(untried);
-    if (remote === undefined) return onNoneAccepts?.();
+    if (remote === undefined) return Promise.resolve(false);
     const others = untried.filter((r) => r !== remote);
-    const { host, port } = remote.target;
-    const dial = new HostDial();
-    const member = dial.track(
-      connect({ host, port, ...dial.options, noDelay: true, allowHalfOpen: true, ...tcpKeepAliveOptions }),
-    );
-    this.#track(member);
-    let isDialling = true;
-    member.setTimeout(dialTimeoutMs, () => member.destroy(new Error('i/o timeout')));
-    member.on('error', (error) => {
-      if (!isDialling) return;
-      isDialling = false;
+    const member = this.#connect(remote, { noDelay: true, allowHalfOpen: true, ...tcpKeepAliveOptions });
+    let next: Promise<boolean> | undefined;
+    const dialNext = (error: Error): Promise<boolean> => {
       this.#deactivate(remote, error);
-      this.#dial(handshake, others, () => {
-        if (dial.hasMoved === undefined) return onNoneAccepts?.();
-        // That was the member's last known address, and the overdue lookup may still find a new one.
-        void dial.hasMoved.then((isMoved) =>
-          isMoved ? this.#dial(handshake, [remote], onNoneAccepts) : onNoneAccepts?.(),
-        );
+      return (next ??= this.#dial(handshake, others));
+    };
+    const stalled = this.#clock.after(handshakeTimeoutMs, () => {
+      if (others.length > 0) void dialNext(new Error('i/o timeout'));
+    });
+    member.once('close', () => stalled.cancel());
+    return new Promise((resolve) => {
+      let isDialling = true;
+      member.on('error', (error) => isDialling && resolve(dialNext(error)));
+      member.once('connect', () => {
+        isDialling = false;
+        stalled.cancel();
+        member.setTimeout(0);
+        resolve(true);
+        this.#offer(handshake, member, remote, others);
       });
     });
-    member.once('connect', () => {
-      isDialling = false;
-      member.setTimeout(0);
-      if (!remote.active) {
-        this.#activate(remote);
-        // Otherwise this member would get all connections until the next check.
-        this.#checkInactive();
-      }
-      handshake.offer(member, {
-        onAnswer: () => this.#activate(remote),
-        onSilent: () => {
-          this.#deactivate(remote, new Error('no answer to the handshake'));
-          const active = others.filter((r) => r.active);
-          this.#dial(handshake, active);
-        },
-      });
+  }
+
+  #offer(handshake: GatewayHandshake, member: Socket, remote: Remote, others: readonly Remote[]): void {
+    if (!remote.active) {
+      this.#activate(remote);
+      // Otherwise this member would get all connections until the next check.
+      this.#checkInactive();
+    }
+    handshake.offer(member, {
+      onAnswer: () => this.#activate(remote),
+      onSilent: () => {
+        this.#deactivate(remote, new Error('no answer to the handshake'));
+        const active = others.filter((r) => r.active);
+        void this.#dial(handshake, active);
+      },
     });
+  }
+
+  #connect({ target: { host, port } }: Remote, options: Partial<TcpNetConnectOpts> = {}): Socket {
+    const socket = describeDialErrors(connect({ host, port, ...hostLookupOptions, ...options }));
+    this.#track(socket);
+    return socket.setTimeout(dialTimeoutMs, () => socket.destroy(new Error('i/o timeout')));
   }
 
   #deactivate(remote: Remote, error: Error): void {
@@ -221,11 +231,7 @@ export class TcpGateway {
 
   #reactivate(remote: Remote): void {
     remote.checking = true;
-    const { host, port } = remote.target;
-    const dial = new HostDial();
-    const socket = dial.track(connect({ host, port, ...dial.options }));
-    this.#track(socket);
-    socket.setTimeout(dialTimeoutMs, () => socket.destroy(new Error('i/o timeout')));
+    const socket = this.#connect(remote);
     socket.once('connect', () => {
       remote.checking = false;
       this.#activate(remote);

@@ -179,7 +179,7 @@ export class Http2ClientConnection {
     this.destroyed = true;
     this.#closing = true;
     this.#flush();
-    if (error === undefined) {
+    if (error === undefined && !this.#socket.destroyed) {
       this.#socket.end();
       setTimeout(() => this.#socket.destroy(), lingerMs).unref();
     } else this.#socket.destroy();

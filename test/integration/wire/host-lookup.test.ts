@@ -2,16 +2,16 @@
 import dns from 'node:dns';
 import { once } from 'node:events';
 import { createServer } from 'node:http2';
-import { connect as connectTcp, isIP } from 'node:net';
+import { connect as connectTcp, createServer as createTcpServer, isIP } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { silentLog } from '../../../src/base/log.ts';
 import { connect } from '../../../src/client/index.ts';
 import { RealClock } from '../../../src/host/real-clock.ts';
 import { TcpGateway } from '../../../src/server/proxy/tcp-gateway.ts';
-import { findHostAddresses } from '../../../src/wire/host-lookup.ts';
+import { findHostAddresses } from '../../../src/wire/dial/host-lookup.ts';
 import { freePorts } from '../../support/free-ports.mjs';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { until } from '../../support/wait.mjs';
+import { sleep, until } from '../../support/wait.mjs';
 
 const systemLookup = dns.lookup;
 let count = 0;
@@ -81,70 +81,95 @@ describe.each(['grpc-js', 'builtin'] as const)('the %s transport', (transport) =
     await client.put('k', 'v').finally(() => client.close());
   }
 
-  it('shares one overdue lookup between clients, which dial the last known address', async () => {
+  it('shares one overdue lookup between clients', async () => {
     const { port } = await serve();
-    await put(port);
     answer = undefined;
-    await Promise.all([put(port), put(port)]);
-    await put(port);
+    const writes = Promise.all([put(port), put(port)]);
+    await until('the lookup', () => waiting.length > 0);
+    await sleep(1200);
     expect(waiting).toHaveLength(1);
+    answerWith('127.0.0.1');
+    await writes;
   });
 
-  it('dials the last known address if the name servers fail, but not after NXDOMAIN', async () => {
-    const { port } = await serve();
-    await put(port);
-    answer = 'EAI_AGAIN';
-    await put(port);
-    for (answer of ['ENOTFOUND', 'EAI_AGAIN']) await expect(put(port, 300)).rejects.toThrow();
-  });
-
-  it.runIf(process.platform === 'linux')(
-    'leaves a former address that still answers, once the lookup ends',
-    async () => {
-      const { port } = await serve();
+  it.each(['EAI_AGAIN', 'ENOTFOUND', undefined])(
+    'does not dial the address that another client found, if the lookup gives %s',
+    async (failure) => {
+      const { port, sockets } = await serve();
       await put(port);
-      const moved = await serve('127.0.0.2', port);
-      answer = undefined;
-      const client = connect({ transport, endpoints: `${host}:${port}` });
-      onTestFinished(() => client.close());
-      await client.put('k', 'v');
-      answerWith('127.0.0.2');
-      await until('a connection to the new address', async () => {
-        await client.put('k', 'v').catch(() => undefined);
-        return moved.sockets.length > 0;
-      });
+      answer = failure;
+      await expect(put(port, 1500)).rejects.toThrow();
+      expect(sockets).toHaveLength(1);
     },
   );
 
-  it.runIf(process.platform === 'linux')('follows a move that an overdue lookup reports', async () => {
-    const { port, close } = await serve();
-    await put(port);
-    close();
-    await serve('127.0.0.2', port);
+  /** A client that has written once, and whose server has then closed the connection. */
+  async function connectOnce() {
+    const server = await serve();
+    const client = connect({ transport, endpoints: `${host}:${server.port}` });
+    onTestFinished(() => client.close());
+    await client.put('k', 'v');
+    return { ...server, client, disconnect: () => server.sockets[0].destroy() };
+  }
+
+  const reconnects = transport === 'grpc-js';
+  it.each([
+    ['EAI_AGAIN', reconnects],
+    [undefined, reconnects],
+    ['ENOTFOUND', false],
+  ])('if the lookup gives %s, reconnects: %s', { timeout: 30_000 }, async (failure, expected) => {
+    const { client, sockets, disconnect } = await connectOnce();
+    answer = failure;
+    disconnect();
+    await client.get('k', { timeoutMs: expected ? 20_000 : 1500 }).catch(() => undefined);
+    expect(sockets).toHaveLength(expected ? 2 : 1);
+  });
+
+  it.runIf(process.platform === 'linux')('waits for a slow answer, although the former address accepts', async () => {
+    const { client, port, sockets, disconnect } = await connectOnce();
+    const moved = await serve('127.0.0.2', port);
     answer = undefined;
-    const writing = put(port);
+    disconnect();
     setTimeout(answerWith, 1300, '127.0.0.2');
-    await expect(writing).resolves.toBeUndefined();
+    await client.get('k');
+    expect({ former: sockets.length, moved: moved.sockets.length }).toEqual({ former: 1, moved: 1 });
+  });
+
+  it.runIf(process.platform === 'linux')('follows a move while the former address is silent', async () => {
+    const { port } = await serve('127.0.0.2');
+    const silent = createTcpServer((socket) => socket.on('error', () => {}).resume());
+    onTestFinished(() => void silent.close());
+    await once(silent.listen(port, '127.0.0.1'), 'listening');
+    const writing = put(port, 600_000);
+    const [former] = await once(silent, 'connection');
+    answer = '127.0.0.2';
+    await writing;
+    await until('the end of the first attempt', () => former.closed);
+  });
+
+  it.runIf(reconnects && process.platform === 'linux').each([
+    ['closes', '127.0.0.2', true],
+    ['keeps', '127.0.0.1', false],
+  ])('%s a connection from an outage if the first answer is %s', async (_what, address, isClosed) => {
+    const { client, port, sockets, disconnect } = await connectOnce();
+    await serve('127.0.0.2', port);
+    answer = 'EAI_AGAIN';
+    disconnect();
+    await client.get('k');
+    const lookups = hints.length;
+    answer = address;
+    await until('a lookup', () => hints.length > lookups);
+    await client.get('k');
+    await until('the outcome', () => sockets[1].closed === isClosed);
   });
 });
 
-it('a lookup is not overdue if the previous one was as slow', async () => {
-  for (const address of ['127.0.0.1', '127.0.0.2']) {
-    answer = undefined;
-    setTimeout(answerWith, 1200, address);
-    expect(await findHostAddresses(host)).toEqual({ addresses: [{ address, family: 4 }] });
-  }
+it.runIf(process.platform === 'linux')('an overdue lookup is also sent to the name servers directly', async () => {
+  answer = undefined;
+  vi.mocked(dns.promises.Resolver.prototype.resolve4).mockResolvedValue(['127.0.0.7']);
+  expect(await findHostAddresses(host)).toEqual(['127.0.0.7']);
+  expect(waiting).toHaveLength(1);
 });
-
-it.runIf(process.platform === 'linux')(
-  'an overdue first lookup is also sent to the name servers directly',
-  async () => {
-    answer = undefined;
-    vi.mocked(dns.promises.Resolver.prototype.resolve4).mockResolvedValue(['127.0.0.7']);
-    expect(await findHostAddresses(host)).toMatchObject({ addresses: [{ address: '127.0.0.7', family: 4 }] });
-    expect(waiting).toHaveLength(1);
-  },
-);
 
 it('the builtin transport looks up every address family for localhost, and only for that name', async () => {
   const { port } = await serve();
@@ -164,8 +189,8 @@ it.runIf(process.platform === 'linux')('the error for a name whose addresses all
 });
 
 describe('TcpGateway', () => {
-  async function startGateway(port: number): Promise<() => Promise<boolean>> {
-    const targets = [{ host, port, priority: 0, weight: 0 }];
+  async function startGateway(port: number, hosts = [host]): Promise<() => Promise<boolean>> {
+    const targets = hosts.map((name) => ({ host: name, port, priority: 0, weight: 0 }));
     const gateway = new TcpGateway({
       targets,
       retryMs: 60_000,
@@ -183,27 +208,27 @@ describe('TcpGateway', () => {
       });
   }
 
-  it('serves all clients with one overdue lookup', async () => {
-    const isServed = await startGateway((await serve()).port);
-    expect(await isServed()).toBe(true);
+  it('serves all clients through the other endpoint while a name is silent, with one lookup', async () => {
     answer = undefined;
+    const isServed = await startGateway((await serve()).port, [host, '127.0.0.1']);
     expect(await Promise.all(Array.from({ length: 20 }, isServed))).not.toContain(false);
     expect(waiting).toHaveLength(1);
   });
 
-  it.runIf(process.platform === 'linux').each([
-    ['serves a waiting client at the new address', '127.0.0.2', true],
-    ['drops a waiting client if the address is unchanged', '127.0.0.1', false],
-  ])('%s, when the last known one refuses', async (_what, address, expected) => {
-    const { port, close } = await serve();
+  it('does not dial a former address while the lookup fails', async () => {
+    const isServed = await startGateway((await serve()).port);
+    expect(await isServed()).toBe(true);
+    answer = 'EAI_AGAIN';
+    expect(await isServed()).toBe(false);
+  });
+
+  it.runIf(process.platform === 'linux')('serves a waiting client at the address of an overdue answer', async () => {
+    const { port, sockets } = await serve();
     const isServed = await startGateway(port);
     await isServed();
-    close();
     await serve('127.0.0.2', port);
     answer = undefined;
-    const served = isServed();
-    await until('the lookup', () => waiting.length > 0);
-    setTimeout(answerWith, 1300, address);
-    expect(await served).toBe(expected);
+    setTimeout(answerWith, 1700, '127.0.0.2');
+    expect({ isServed: await isServed(), former: sockets.length }).toEqual({ isServed: true, former: 1 });
   });
 });

@@ -115,7 +115,7 @@ describe('connectHttp2 with an unreachable server', () => {
     expect([listener.acceptedAtMs, vi.getTimerCount()]).toEqual([[0, 50], 0]);
   });
 
-  it('fails a call with Unavailable at the connect timeout', async () => {
+  it('fails a call with Unavailable at the connect timeout, and ends its attempt after 20 s', async () => {
     const { listener, channel } = await open([neverRespond]);
     const failed = outcome(channel.unary(KV.range, {}));
     await until(() => listener.sockets.length === 1);
@@ -129,6 +129,10 @@ describe('connectHttp2 with an unreachable server', () => {
       message: dialing('connection timed out'),
       unsent: true,
     });
+    vi.advanceTimersByTime(18_999);
+    await flushSockets();
+    expect(listener.closed).toBe(0);
+    vi.advanceTimersByTime(1);
     await until(() => listener.closed === 1);
     expect([listener.acceptedAtMs, vi.getTimerCount()]).toEqual([[0], 0]);
   });
@@ -143,6 +147,7 @@ describe('connectHttp2 with an unreachable server', () => {
     await until(() => first.error !== undefined);
     expect(first.error?.message).toBe(dialing(garbageError));
     // A successful connection clears the remembered error.
+    vi.advanceTimersByTime(1_050);
     await channel.connect();
     listener.sockets[2]?.destroy();
     await until(() => !channel.ready);
@@ -208,7 +213,7 @@ describe('connectHttp2 with an unreachable server', () => {
       tls: { ca: readFileSync(ca.ca) },
     });
     const failed = outcome(channel.connect());
-    await until(() => kept.length === 1 && vi.getTimerCount() === 1);
+    await until(() => kept.length === 1);
     vi.advanceTimersByTime(400);
     server.emit('connection', kept[0]);
     await until(() => handshakes === 1);
@@ -220,13 +225,15 @@ describe('connectHttp2 with an unreachable server', () => {
     await until(() => failed.error !== undefined);
     expect(failed.error?.message).toBe(dialing('connection timed out'));
     const unheard = outcome(channel.connect());
-    await until(() => listener.sockets.length === 2 && vi.getTimerCount() === 1);
+    await flushSockets();
     vi.advanceTimersByTime(999);
     await flushSockets();
     expect(unheard.error).toBeUndefined();
     vi.advanceTimersByTime(1);
     await until(() => unheard.error !== undefined);
-    expect([unheard.error?.message, vi.getTimerCount()]).toEqual([dialing('connection timed out'), 0]);
+    expect(unheard.error?.message).toBe(dialing('connection timed out'));
+    channel.close();
+    expect(vi.getTimerCount()).toBe(0);
   });
 });
 

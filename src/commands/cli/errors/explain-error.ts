@@ -106,6 +106,8 @@ export function describeUnreachable(
   // Bun refuses a file in which it finds no certificate, where Node fails only in the handshake.
   if (/Invalid CA\b/.test(seen))
     return 'the CA file cannot be loaded: it needs PEM format, with BEGIN and END on lines of their own; convert a DER file with `openssl x509 -inform der`';
+  if (/no[ _]application[ _]protocol/i.test(seen))
+    return `${endpoints} does not speak HTTP/2: is it the client port of a member, and not its metrics port?`;
   const refusal = describeRefusedCertificate(seen, endpoints);
   if (refusal !== undefined) return refusal;
   // An etcd server without TLS just closes the connection.
@@ -115,6 +117,9 @@ export function describeUnreachable(
     return `${endpoints} closed the connection before speaking HTTP/2: does it require TLS (https:// and --cacert) or another client certificate, or is it another port?`;
   if (/Protocol error|HTTP\/1/i.test(seen))
     return `${endpoints} does not speak HTTP/2: is it the client port of a member?`;
+  const httpStatus = /HTTP status code received from server: (5\d\d)/.exec(seen)?.[1];
+  if (httpStatus !== undefined)
+    return `${endpoints} answers with HTTP status ${httpStatus}: if it is a proxy, it reaches no member; see its log`;
   if (cause.code === Code.DeadlineExceeded || /connection timed out/.test(seen))
     return `no answer from ${endpoints} within ${timeoutMs / 1000} s: the member is overloaded, has no leader, or is behind a firewall; run \`doctor\` to find out which`;
   if (cause.code === Code.Unimplemented)

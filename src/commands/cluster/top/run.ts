@@ -14,7 +14,7 @@ import { TerminalScreen } from './screen.ts';
 import { type HotKeysSummary, renderTopLines } from './view.ts';
 import { sleep } from '../../../base/sleep.ts';
 import { processClock } from '../../../host/process-clock.ts';
-import { findHostAddresses } from '../../../wire/host-lookup.ts';
+import { findHostAddresses } from '../../../wire/dial/host-lookup.ts';
 
 /** Maximum number of keys and prefixes in a plain report. */
 const shownMax = 20;
