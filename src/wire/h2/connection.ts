@@ -249,7 +249,7 @@ export class Http2ServerConnection implements ConnectionLoad, FrameReceiver, Fra
   }
 
   get blockedReads(): number {
-    return this.backlog.blockedReads;
+    return this.backlog.countBlockedReads(this.#sendWindow);
   }
 
   /** Whether so much output is queued that new calls and large responses must wait. */

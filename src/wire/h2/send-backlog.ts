@@ -4,6 +4,7 @@
  * A stream is blocked while its own window is closed: its client is not reading it, but may wait for other streams
  * (RFC 9113 §5.2). So it is not counted, if its whole response fits within `connectionBlockedBytesMax` and
  * `blockedBytesMax`. Otherwise it counts like any other stream, which bounds the memory of a client that reads nothing.
+ * It also counts while the connection's window (the parameter `sendWindow`) is closed, since it then waits for that too.
  */
 import { invariant } from '../../base/invariant.ts';
 import type { WireLimits } from '../limits.ts';
@@ -37,11 +38,10 @@ export class SendBacklog {
   }
 
   /** The number of blocked streams whose response is still being read from the store. */
-  get blockedReads(): number {
-    return this.#blocked.reads;
+  countBlockedReads(sendWindow: number): number {
+    return sendWindow > 0 ? this.#blocked.reads : 0;
   }
 
-  /** @param sendWindow  the connection's window. While that is closed, blocked streams wait for it too, and count. */
   isCongested(sendWindow: number): boolean {
     const limits = this.#limits;
     const isServerFull = this.#totals.queuedBytes > limits.queuedHighWaterBytes;
