@@ -2,6 +2,8 @@
  * A binary heap of leases, ordered by the time at which each has to be checked. Each item stores
  * its index, so it can be moved or removed in O(log n).
  */
+import { invariant } from '../../base/invariant.ts';
+
 export interface LeaseHeapItem {
   /** When the lease must next be checked, monotonic ms. Change it only through `LeaseHeap.set`. */
   wakeAt: number;
@@ -25,6 +27,7 @@ export class LeaseHeap<T extends LeaseHeapItem> {
       this.#items.push(item);
       this.#siftUp(item);
     } else {
+      invariant(this.#items[item.heapIndex] === item, 'an item is moved within the heap that holds it');
       this.#siftUp(item);
       this.#siftDown(item);
     }
@@ -33,6 +36,7 @@ export class LeaseHeap<T extends LeaseHeapItem> {
   remove(item: T): void {
     const at = item.heapIndex;
     if (at < 0) return;
+    invariant(this.#items[at] === item, 'an item is removed from the heap that holds it');
     item.heapIndex = -1;
     const last = this.#items.pop() as T;
     if (last === item) return;

@@ -18,6 +18,7 @@ import { Lease as LeaseCodec } from '../../api/gen/leasepb.ts';
 import { ProtoReader } from '../../api/proto-io.ts';
 import { emptyBytes } from '../../base/bytes.ts';
 import type { Clock } from '../../base/clock.ts';
+import { invariant } from '../../base/invariant.ts';
 import { CooperativeScheduler, type CooperativeTask } from '../../base/slicing/cooperative-scheduler.ts';
 import { runInTimeSlices, runStepsToCompletion } from '../../base/slicing/time-slices.ts';
 import type { Backend } from '../../store/backend.ts';
@@ -298,6 +299,7 @@ export class Lessor {
   demote(): void {
     this.#beginLeaderEpoch(false);
     for (const id of [...this.#revokeWaiters.keys()]) this.notifyRevokeWaiters(id);
+    invariant(this.#revokeWaiters.size === 0, 'only the leader has renewals that wait for a revocation');
   }
 
   #beginLeaderEpoch(primary: boolean): void {
@@ -334,6 +336,7 @@ export class Lessor {
     while (ids.length < limit) {
       const lease = this.#expiries.peek();
       if (lease === undefined || lease.wakeAt > now) break;
+      this.#assertScheduled(lease);
       if (lease.endsAt > now) {
         // The lease was renewed after it was scheduled, so reschedule it for its new expiry time.
         this.#expiries.set(lease, lease.endsAt);
@@ -345,6 +348,13 @@ export class Lessor {
     return ids;
   }
 
+  /** A stale item in a heap would revoke or checkpoint a later lease with the same id. */
+  #assertScheduled(lease: LeaseState): void {
+    const values = { id: lease.id, reign: lease.reign, epoch: this.#leaderEpoch };
+    invariant(this.#leases.get(lease.id) === lease, 'a scheduled lease exists', values);
+    invariant(lease.reign === this.#leaderEpoch, 'a lease is scheduled within the current leadership', values);
+  }
+
   /** Leases whose remaining TTL is due for a checkpoint, at most `limit`. */
   checkpointsDue(limit: number): { id: bigint; remainingTtl: number }[] {
     const out: { id: bigint; remainingTtl: number }[] = [];
@@ -353,6 +363,8 @@ export class Lessor {
       const item = this.#checkpoints.peek();
       if (item === undefined || item.wakeAt > now) break;
       const lease = item.lease;
+      this.#assertScheduled(lease);
+      invariant(lease.checkpoint === item, 'a lease has at most one scheduled checkpoint', { id: lease.id });
       this.#checkpoints.remove(item);
       lease.checkpoint = undefined;
       if (lease.endsAt <= now) continue;
@@ -414,7 +426,9 @@ export class Lessor {
 
   /** Sets the expiry time to `ms` from now. */
   #refresh(lease: LeaseState, ms: number, now = this.#clock.mono()): void {
+    invariant(this.#primary, 'only the leader sets expiry times');
     this.#current(lease);
+    invariant(lease.endsAt !== -Infinity, 'a revoked lease gets no expiry time');
     lease.endsAt = now + ms;
     lease.turn = ++this.#turn;
     // The heap item may be due before the lease expires, but never after.
@@ -425,6 +439,7 @@ export class Lessor {
     const interval = this.#checkpointIntervalMs;
     if (interval === undefined || lease.owedTtl * 1000 <= interval || this.#current(lease).checkpoint !== undefined)
       return;
+    invariant(this.#primary, 'only the leader schedules checkpoints');
     lease.checkpoint = { lease, wakeAt: 0, heapIndex: -1 };
     this.#checkpoints.set(lease.checkpoint, (now ?? this.#clock.mono()) + interval);
   }
