@@ -13,7 +13,6 @@ import { AlarmRequest_AlarmAction, AlarmType } from '../../api/gen/etcdserverpb.
 import { utf8Bytes, utf8Text } from '../../base/bytes.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
-import { runInTimeSlices } from '../../base/slicing/time-slices.ts';
 import type { PeerTransport } from '../consensus/peer-transport.ts';
 import type { MemberFacade } from '../consensus/facade.ts';
 import { completionFromCallback } from '../consensus/proposals.ts';
@@ -21,8 +20,10 @@ import { type Backend, StoreCorruptError, corruptRowsMetaKey } from '../../store
 import type { LogBackend } from '../../store/revlog/log-backend.ts';
 import { parseRevisionKey } from '../../store/bbolt/revision-key.ts';
 import { scheduledCompactKey } from '../mvcc/compaction.ts';
-import { PeerRowRepairer } from './row-repairer.ts';
-import { type ReportCorruptRow, rowRepairRetryMs } from '../mvcc/errors.ts';
+import { decideCorruptRow } from './corrupt-row-decision.ts';
+import { type CorruptRowScanOptions, scanForCorruptRows } from './corrupt-row-scan.ts';
+import { PeerRowRepairer, type RowRepairState } from './row-repairer.ts';
+import type { ReportCorruptRow } from '../mvcc/errors.ts';
 
 const markKey = utf8Bytes(corruptRowsMetaKey);
 
@@ -120,28 +121,25 @@ export class CorruptRowHandler {
   }
 
   readonly met: ReportCorruptRow = (error, reader = 'read') => {
-    const { store, hasPeers, adviseReplacement } = this.#options;
-    const { revision } = error;
-    if (error.isUnexamined || revision === undefined) {
-      if (this.#awaitsExamination(error)) return 'repairing';
-    } else {
-      // This makes the store examine the segment, and repair its other rows too.
-      store().lostRows(error);
-      const state = hasPeers() ? this.#repairer.fetch(error, revision) : 'lost';
-      if (state === 'overdue' && (reader === 'stream' || reader === 'compaction')) return 'unavailable';
-      if (state !== 'lost') return 'repairing';
-    }
-    if (hasPeers()) {
-      if (reader !== 'apply') return 'unavailable';
-      const what = `${error.what}, and no other member has a copy. ${adviseReplacement()}`;
-      const { path, offset } = error;
-      return { fatal: new StoreCorruptError({ path, offset, what, reason: 'recordLost' }) };
-    }
-    if (reader === 'hash') this.#logRow(error);
-    else if (reader === 'compaction') this.#logUnlessObsolete(error);
-    else this.#continueWithoutRow(error);
-    return 'unavailable';
+    const { hasPeers, adviseReplacement } = this.#options;
+    const { outcome, action } = decideCorruptRow({ reader, repair: this.#beginRepair(error), hasPeers: hasPeers() });
+    if (action === 'log') this.#logRow(error);
+    else if (action === 'logUnlessObsolete') this.#logUnlessObsolete(error);
+    else if (action === 'raiseAlarm') this.#continueWithoutRow(error);
+    if (outcome !== 'fatal') return outcome;
+    const what = `${error.what}, and no other member has a copy. ${adviseReplacement()}`;
+    return { fatal: new StoreCorruptError({ path: error.path, offset: error.offset, what, reason: 'recordLost' }) };
   };
+
+  /** Has the row examined or fetched, unless that has already begun, and returns how far its repair has come. */
+  #beginRepair(error: StoreCorruptError): RowRepairState {
+    const { store, hasPeers } = this.#options;
+    const { revision } = error;
+    if (error.isUnexamined || revision === undefined) return this.#awaitsExamination(error) ? 'fetching' : 'lost';
+    // This makes the store examine the segment, and repair its other rows too.
+    store().lostRows(error);
+    return hasPeers() ? this.#repairer.fetch(error, revision) : 'lost';
+  }
 
   /** Whether a failed scan should be repeated. Once the store has examined the bytes, scans report their rows instead. */
   #awaitsExamination(error: StoreCorruptError): boolean {
@@ -205,11 +203,7 @@ export class CorruptRowHandler {
     clock.defer(() => {
       this.#raiseAlarm(triesMax);
       // One corrupt row suggests that there are others, so scan the whole store.
-      if (!this.#closed)
-        this.#inspect(
-          (row) => void this.met(row),
-          () => undefined,
-        );
+      if (!this.#closed) scanForCorruptRows({ ...this.#scanOptions, found: (row) => void this.met(row) });
     });
   }
 
@@ -238,61 +232,15 @@ export class CorruptRowHandler {
     let isFound = false;
     const found = (row: StoreCorruptError): void => {
       isFound = true;
-      this.met(row, 'hash');
+      this.met(row, 'inspection');
     };
     // A scan that has timed out may not have reached the rows that are already known.
     const ended = (): void => done(isFound || (!this.#closed && store().missingRows().length > 0));
-    this.#inspect(found, ended, clock.mono() + inspectMsMax);
+    scanForCorruptRows({ ...this.#scanOptions, found, done: ended, endMs: clock.mono() + inspectMsMax });
   }
 
-  /**
-   * Reads all rows, to find the corrupt ones that no request has touched yet.
-   * @param endMs  when to give up, monotonic ms
-   */
-  #inspect(found: (row: StoreCorruptError) => void, done: () => void, endMs = Infinity): void {
-    const { clock } = this.#options;
-    const unexamined: StoreCorruptError[] = [];
-    const onCorrupt = (error: StoreCorruptError): void => {
-      if (!error.isUnexamined) found(error);
-      else if (unexamined.length < loggedRowsMax) unexamined.push(error);
-    };
-    const rows = this.#options.backend().scan(0, Infinity, { onCorrupt, pauses: true });
-    runInTimeSlices(clock, {
-      slice: (budget) => {
-        try {
-          for (;;) {
-            const row = rows.next();
-            if (row === undefined && rows.isPaused !== true) break;
-            if (!budget.spend(row?.value.length)) continue;
-            if (clock.mono() < endMs) return false;
-            break;
-          }
-        } catch (error) {
-          this.#options.log.warn('the search for corrupt records was aborted', {
-            event: 'corruptionSearchAborted',
-            error: error instanceof Error ? error.message : String(error),
-          });
-        }
-        rows.close();
-        this.#reportExamined(unexamined, found, done);
-        return true;
-      },
-    });
-  }
-
-  /** Waits until the store has examined corrupt ranges, and reports their lost rows. */
-  #reportExamined(
-    errors: readonly StoreCorruptError[],
-    found: (row: StoreCorruptError) => void,
-    done: () => void,
-  ): void {
-    const { clock, store } = this.#options;
-    const left = errors.filter((error) => {
-      const rows = this.#closed ? [] : store().lostRows(error);
-      for (const row of rows ?? []) found(row);
-      return rows === undefined;
-    });
-    if (left.length === 0) done();
-    else clock.after(rowRepairRetryMs, () => this.#reportExamined(left, found, done));
+  get #scanOptions(): Pick<CorruptRowScanOptions, 'clock' | 'log' | 'backend' | 'lostRows'> {
+    const { clock, log, backend, store } = this.#options;
+    return { clock, log, backend: backend(), lostRows: (error) => (this.#closed ? [] : store().lostRows(error)) };
   }
 }

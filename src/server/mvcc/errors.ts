@@ -23,8 +23,9 @@ export const rowRepairRetryMs = 20;
  * - `stream`: a watch, snapshot or transfer. It waits for a repair, but only for as long as one normally takes.
  * - `apply`: a raft entry. It cannot continue without the row, since its result would differ from the other members'.
  * - `hash`, `compaction`: like `read` and `stream`, but no client needs the row, so a single member raises no alarm.
+ * - `inspection`: the scan before a member is added. It is treated as `hash` is.
  */
-export type CorruptRowReader = 'read' | 'stream' | 'apply' | 'hash' | 'compaction';
+export type CorruptRowReader = 'read' | 'stream' | 'apply' | 'hash' | 'compaction' | 'inspection';
 /**
  * - `repairing`: the row is being examined or fetched, so a retry may succeed;
  * - `unavailable`: the reader must do without the row;
