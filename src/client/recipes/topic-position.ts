@@ -85,7 +85,8 @@ export class SubscriberPosition {
    * no later message.
    */
   async claim(from: 'now' | 'oldest'): Promise<void> {
-    // Nothing may come between reading and writing the position, or a busy subscriber would always move it first.
+    // Read the subscription first. If that request came between the position's read and its write, a busy subscriber
+    // would always have moved the position meanwhile.
     const subscription = await this.#readSubscription();
     for (;;) {
       const { kvs, header } = await readCurrentKey(this.#client, this.#keys.position, { signal: this.#signal });

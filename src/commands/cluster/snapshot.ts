@@ -92,7 +92,7 @@ const save = defineCommand({
 function movedToUtilCommand(name: 'status' | 'restore', summary: string): CommandSpec {
   return defineCommand({
     name,
-    args: '<filename> [flags]',
+    args: '<filename>',
     summary,
     tsetcdOnly: true,
     about: [`The same as \`util snapshot ${name}\`: see its help for the flags.`],

@@ -41,7 +41,7 @@ interface ImportSettings extends KeyTarget {
 class ImportPlan {
   readonly #settings: ImportSettings;
   readonly #lookUps: BatchedKeyReader;
-  /** A script may remove leases on purpose, and expect no message. */
+  /** Whether to warn when a key loses its lease: only on a terminal or in a dry run, since a script may intend that. */
   readonly #warnsOfLeases: boolean;
   readonly plan = new KeyChangePlan();
   readonly lists = new ListLeftovers();

@@ -80,7 +80,7 @@ export function readDirectoryMembers(dir: string): DirectoryMember[] {
     };
     if (settings['name'] === undefined) throw new Error('name is not set');
     const clientUrls = readUrls('advertise-client-urls');
-    // `cluster init` lists the other members here, and `recordMembers` all of them.
+    // A new member's `join` lists only the others. Once it has joined, `recordMembers` adds its own URL.
     const joined = settings['join'] === undefined ? clientUrls : String(settings['join']).split(',');
     return {
       name: String(settings['name']),

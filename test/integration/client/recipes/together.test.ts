@@ -238,7 +238,7 @@ it('an RWMutex locks again after its key was deleted', async () => {
   expect(await client.list('table/')).toHaveLength(1);
 });
 
-it('an RWMutex, a registration and a service support using', async () => {
+it('disposing of an RWMutex, a registration and a discovered service leaves no keys', async () => {
   const lock = new lib.RWMutex(await lib.Session.create(client), 'table');
   await lock.lock();
   const registration = await lib.registerService(client, 'web', 'host:80');

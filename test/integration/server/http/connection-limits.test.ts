@@ -175,7 +175,7 @@ describe.each([
     expect(await response).toBeDefined();
   });
 
-  it('serves small lists beside an unread response, and ends that after stalledMs', async () => {
+  it('serves small lists beside an unread response, and cancels the unread one after stalledMs', async () => {
     await listen({ handshakeMs: Infinity, keepaliveIntervalMs: Infinity });
     expect(await succeeds(list('large'))).toBe(true);
     let isSecondServed = false;

@@ -128,7 +128,7 @@ describe.each([false, true])('a block of whole rows (rewritten segment: %s)', (i
     rebuilt.abandon();
   });
 
-  it.each([1020, 1501, 1516, 2000])('from revision %i costs at most the live rows that it lands on', async (from) => {
+  it.each([1020, 1501, 1516, 2000])('from revision %i loses only the live rows that it overwrites', async (from) => {
     overwrite(rowsAt(disk, 1500).offset, rowsAt(disk, from).bytes);
     const backend = open(disk, clock, options);
     await scrub(backend);
