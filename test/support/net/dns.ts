@@ -33,6 +33,10 @@ export class DnsServer {
   readonly late: (() => void)[] = [];
   /** The number of upcoming queries to ignore. */
   silentFor = 0;
+  /** Whether to ignore the queries for a name. */
+  ignores: (name: string) => boolean = () => false;
+  /** How long each answer takes, ms. */
+  delayMs = 0;
   /** Names that were queried. */
   readonly queries: string[] = [];
   /** The TTL of address records. */
@@ -44,8 +48,10 @@ export class DnsServer {
     server.#socket.on('message', (question, from) => {
       const answer = server.#answer(question);
       if (server.silentFor > 0) return void server.silentFor--;
+      if (server.ignores(answer.name)) return;
       const send = (): void => server.#socket.send(answer.bytes, from.port, from.address);
       if (answer.isLate) server.late.push(send);
+      else if (server.delayMs > 0) setTimeout(send, server.delayMs);
       else send();
     });
     await new Promise<void>((resolve) => server.#socket.bind(port, host, resolve));
@@ -62,7 +68,7 @@ export class DnsServer {
   }
 
   /** Builds a DNS response (RFC 1035 §4): a 12-byte header, the unchanged question, and the answer records. */
-  #answer(question: Buffer): { readonly bytes: Buffer; readonly isLate: boolean } {
+  #answer(question: Buffer): { readonly name: string; readonly bytes: Buffer; readonly isLate: boolean } {
     const labels: string[] = [];
     let at = 12;
     for (let length = question[at] ?? 0; length > 0; length = question[at] ?? 0) {
@@ -80,6 +86,7 @@ export class DnsServer {
     header.writeUInt16BE(1, 4);
     header.writeUInt16BE(records?.length ?? 0, 6);
     return {
+      name,
       bytes: Buffer.concat([header, question.subarray(12, at + 5), ...(records ?? [])]),
       isLate: type === typeAaaa && this.silentOnIpv6,
     };

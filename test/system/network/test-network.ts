@@ -117,7 +117,7 @@ export class TestNetwork {
   readonly machines: readonly Machine[];
   readonly serverTlsFlags: readonly string[] = [];
   readonly #toolFlags: readonly string[] = [];
-  readonly #caFile: string | undefined;
+  readonly caFile: string | undefined;
   #console: Promise<URL> | undefined;
 
   static async create(programs: Programs, scheme: string): Promise<TestNetwork> {
@@ -150,7 +150,7 @@ export class TestNetwork {
       ...['', 'peer-'].flatMap((side) => [`--${side}cert-file=${cert}`, `--${side}key-file=${key}`]),
       `--peer-trusted-ca-file=${ca.ca}`,
     ];
-    this.#caFile = ca.ca;
+    this.caFile = ca.ca;
     this.#toolFlags = [`--cacert=${ca.ca}`];
   }
 
@@ -161,7 +161,7 @@ export class TestNetwork {
   /** Sends a POST with a body, or else a GET. Undefined without a complete response. */
   fetch(url: string, body?: string, headers = {}, timeout = 2000): Promise<string | undefined> {
     const { request } = url.startsWith('https') ? https : http;
-    const ca = this.#caFile && readFileSync(this.#caFile);
+    const ca = this.caFile && readFileSync(this.caFile);
     return new Promise((resolve) => {
       const sent = request(url, { method: body ? 'POST' : 'GET', agent: false, ca, headers, timeout }, (response) => {
         let text = '';
@@ -195,7 +195,7 @@ export class TestNetwork {
 
   /** The result of the library's `clusterHealth`, in a process that must then exit by itself with status 0. */
   async checkHealth() {
-    const options = { endpoints: this.machines[0].url, tls: this.#caFile && { caFile: this.#caFile } };
+    const options = { endpoints: this.machines[0].url, tls: this.caFile && { caFile: this.caFile } };
     const script = `require(${JSON.stringify(this.programs.library)}).clusterHealth(${JSON.stringify(options)})
       .then(({ members }) => console.log(JSON.stringify(members, (_, v) => (typeof v === 'bigint' ? String(v) : v))))`;
     const { isOk, output } = await this.run([this.programs.node, '-e', script]);
