@@ -118,8 +118,7 @@ export type DiskOp =
   | { readonly kind: 'truncate'; readonly file: DiskFile; readonly bytes: number }
   | { readonly kind: 'allocate'; readonly file: DiskFile; readonly bytes: number }
   | { readonly kind: 'rename'; readonly from: string; readonly to: string }
-  /** `gradually` asks to free a large file in steps, at the cost of a sync. No reader may have it open then. */
-  | { readonly kind: 'unlink'; readonly path: string; readonly gradually?: boolean }
+  | { readonly kind: 'unlink'; readonly path: string }
   | { readonly kind: 'syncDir'; readonly path: string };
 
 export interface DiskThread {

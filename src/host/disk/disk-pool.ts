@@ -7,7 +7,6 @@ import * as fs from 'node:fs';
 import { DiskError, type DiskOp, type DiskThread } from '../../base/disk.ts';
 import { renamePathAsync, syncDirectoryAsync, unlinkFileAsync } from '../platform/file-system.ts';
 import { DiskThreadHandle, type DiskJob, diskOpErrorContext, type DiskThreadFile } from './disk-job.ts';
-import { unlinkGradually } from './gradual-unlink.ts';
 import { UncachedIo } from './uncached-io.ts';
 
 /** Zeros written at a time when space is reserved, in bytes. */
@@ -93,7 +92,7 @@ export class PooledDiskThread {
         renamePathAsync(op.from, op.to, done);
         return;
       case 'unlink':
-        (op.gradually === true && !this.#skipSyncs ? unlinkGradually : unlinkFileAsync)(op.path, done);
+        unlinkFileAsync(op.path, done);
         return;
       case 'syncDir':
         this.#timed(job, done, (timed) => syncDirectoryAsync(op.path, timed));

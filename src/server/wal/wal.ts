@@ -432,7 +432,7 @@ export class WAL {
       const path = `${this.#dir}/${segment.name}`;
       if (segment.sequence >= held || !isUnlocked(this.#disk, path)) break;
       removed.push(segment.name);
-      this.#spares.thread().submit([{ kind: 'unlink', path, gradually: true }], (error) => {
+      this.#spares.thread().submit([{ kind: 'unlink', path }], (error) => {
         if (error === undefined) this.#log.info('purged', { path });
         // ENOENT: an earlier request has just removed the file.
         else if (error.code !== 'ENOENT') this.#log.warn('failed to purge WAL file', { path, error: error.message });

@@ -1,6 +1,6 @@
 /**
  * Decides how much background work goes to the disk at a time. A sync of the write-ahead log waits for all that the
- * device has been given, so rewrites, index checkpoints and removals hand it small pieces.
+ * device has been given, so rewrites and index checkpoints hand it small pieces.
  *
  * Each piece costs a sync. Where syncs are slow, because of the disk or of heavy writes, pieces grow with the time that
  * the log's commits take. Space is then freed as fast as it is written, and a piece still delays a write by no more than

@@ -4,7 +4,6 @@
  */
 import type { Timer } from '../../../base/clock.ts';
 import type { DiskError, DiskThread } from '../../../base/disk.ts';
-import { syncEveryBytes } from '../../files.ts';
 import type { LogSegmentFile } from '../log-file.ts';
 import type { StoreContext } from '../store-context.ts';
 import { BackgroundPace } from './background-pace.ts';
@@ -86,7 +85,7 @@ export class DiskHousekeeping {
     if (this.#parts.isDisposed) return;
     this.thread.submit(
       [
-        { kind: 'unlink', path, gradually: this.pieceBytes < syncEveryBytes },
+        { kind: 'unlink', path },
         { kind: 'syncDir', path: this.#parts.dir },
       ],
       (error) => {

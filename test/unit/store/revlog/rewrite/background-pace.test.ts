@@ -67,17 +67,17 @@ async function openCompactedStore(settings: Partial<RecordingDisk>) {
   const finish = async () => {
     await commit();
     for (let i = 0; i < 1000 && disk.removals.length === 0; i++) await runTurns(clock, 10);
-    return { ...disk.unsyncedMiBMax, gradually: disk.removals.map((op) => op.gradually) };
+    return disk.unsyncedMiBMax;
   };
   return { clock, disk, backend, finish };
 }
 
 describe('background work', () => {
-  const atOnce = { segment: expect.toSatisfy((n: number) => n >= 3), gradually: [false] };
+  const atOnce = { segment: expect.toSatisfy((n: number) => n >= 3) };
 
-  it('syncs every MiB and removes files gradually while commits are fast', async () => {
+  it('syncs every MiB while commits are fast', async () => {
     const { finish } = await openCompactedStore({});
-    expect(await finish()).toEqual({ segment: 1, index: 1, gradually: [true] });
+    expect(await finish()).toEqual({ segment: 1, index: 1 });
   });
 
   it.each([
