@@ -1,8 +1,10 @@
 /** Receives a member's database over the network, and verifies its checksum. */
 import { Maintenance, type MethodDef } from '../api/gen/methods.ts';
 import type { MessageInit } from '../api/proto-io.ts';
-import { Code, RpcError } from '../api/status.ts';
+import { Code, errors, RpcError } from '../api/status.ts';
+import type { Timer } from '../base/clock.ts';
 import type { Client } from '../client/client.ts';
+import { clientClock } from '../client/timers.ts';
 import { SnapshotVerifier } from '../bulk/snapshot-checksum.ts';
 import type { ClusterAccess } from './cluster-access.ts';
 import type { Reporter } from './reporter.ts';
@@ -58,13 +60,12 @@ export async function receiveSnapshotStream<Req, Res extends SnapshotChunk>(
   // First make sure, within the command's timeout, that the server answers. The stream itself may
   // take any time, unless a timeout was given.
   await client.call(Maintenance.status, {}, { timeoutMs: cluster.timeoutMs });
-  const { stream } = await client.connection.stream(method, {
-    timeoutMs: cluster.streamTimeoutMs,
-  });
   const meter = await reporter.startProgress('snapshot');
+  const deadline = new DownloadDeadline(cluster.streamTimeoutMs);
   const verifier = new SnapshotVerifier();
   let stop = (): void => undefined;
   try {
+    const { stream } = await Promise.race([client.connection.stream(method), deadline.exceeded]);
     await new Promise<void>((resolve, reject) => {
       const giveUp = (error: unknown): void => {
         stream.onMessage = undefined;
@@ -72,11 +73,12 @@ export async function receiveSnapshotStream<Req, Res extends SnapshotChunk>(
         stream.cancel();
         reject(error as Error);
       };
+      deadline.exceeded.catch(giveUp);
       stop = (): void => giveUp(signal?.reason);
       signal?.addEventListener('abort', stop);
       stream.onMessage = (m) => {
         try {
-          take(m);
+          deadline.pauseDuring(() => take(m));
         } catch (error) {
           giveUp(error);
           return;
@@ -91,7 +93,43 @@ export async function receiveSnapshotStream<Req, Res extends SnapshotChunk>(
     });
   } finally {
     signal?.removeEventListener('abort', stop);
+    deadline.cancel();
     meter.end();
   }
   verifier.verify();
+}
+
+/**
+ * A time limit that does not count the waits for the local disk. The server is not told of it, since its end is not
+ * known in advance.
+ */
+class DownloadDeadline {
+  /** Rejects like a call that has timed out. */
+  readonly exceeded: Promise<never>;
+  #pausedMs = 0;
+  #timer: Timer | undefined;
+
+  /** @param timeoutMs  undefined for no limit */
+  constructor(timeoutMs: number | undefined) {
+    const startMs = clientClock.mono();
+    this.exceeded = new Promise((_resolve, reject) => {
+      if (timeoutMs === undefined) return;
+      const check = (): void => {
+        const leftMs = startMs + timeoutMs + this.#pausedMs - clientClock.mono();
+        if (leftMs > 0) this.#timer = clientClock.after(leftMs, check);
+        else reject(new RpcError(errors.contextDeadlineExceeded));
+      };
+      check();
+    });
+  }
+
+  pauseDuring(write: () => void): void {
+    const startMs = clientClock.mono();
+    write();
+    this.#pausedMs += clientClock.mono() - startMs;
+  }
+
+  cancel(): void {
+    this.#timer?.cancel();
+  }
 }
