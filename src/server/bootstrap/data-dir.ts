@@ -83,7 +83,7 @@ export function openDataDir(disk: Disk, paths: DataDirPaths, log: Log): DiskLock
       log.warn('found invalid file under data directory', { filename: name, 'data-dir': paths.dataDir });
   }
   makeDir(disk, paths.memberDir, log);
-  const lock = disk.lock(`${paths.memberDir}/lock`);
+  const lock = tryLockDataDir(disk, paths);
   if (lock === undefined)
     throw new DataDirLockedError(`the data directory ${paths.dataDir} is in use by another process`, {
       reason: 'dataDirInUse',
@@ -105,6 +105,47 @@ export function openDataDir(disk: Disk, paths: DataDirPaths, log: Log): DiskLock
     throw error;
   }
   return lock;
+}
+
+export interface LockedPaths extends Pick<DataDirPaths, 'memberDir' | 'backendDir'> {
+  /** Undefined if the caller has locked the WAL itself. */
+  readonly walDir: string | undefined;
+}
+
+/**
+ * Takes the lock of a data directory; undefined if another process uses the directory. That process may hold a lock file
+ * that has been deleted as "stale", so the segments that it would be writing are tested too.
+ * @throws DiskError
+ */
+export function tryLockDataDir(disk: Disk, paths: LockedPaths): DiskLock | undefined {
+  const path = `${paths.memberDir}/lock`;
+  // A refused attempt leaves no new lock file, which tools that only read would take for the member's.
+  if (disk.stat(path) === undefined && hasLockedSegment(disk, paths)) return undefined;
+  const lock = disk.lock(path);
+  if (lock === undefined || !hasLockedSegment(disk, paths)) return lock;
+  lock.release();
+  return undefined;
+}
+
+/** Whether a process holds the last segment of the WAL or of the store. False if that cannot be tested. */
+export function hasLockedSegment(disk: Disk, { walDir, backendDir }: LockedPaths): boolean {
+  // Without a store, the directory may be etcd's, which has its own errors.
+  if (disk.stat(backendDir) === undefined) return false;
+  return (walDir !== undefined && isLastFileLocked(disk, walDir, '.wal')) || isLastFileLocked(disk, backendDir, '.seg');
+}
+
+function isLastFileLocked(disk: Disk, dir: string, suffix: string): boolean {
+  let file: DiskFile | undefined;
+  try {
+    const name = disk.list(dir).findLast((one) => one.endsWith(suffix));
+    if (name !== undefined) file = disk.open(`${dir}/${name}`, { write: true });
+    return file?.lock() === false;
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+    return false;
+  } finally {
+    file?.close();
+  }
 }
 
 /**

@@ -55,7 +55,8 @@ export async function defragDataDir(tool: OfflineToolContext, dataDir: string): 
 async function defragBesideBolt(tool: OfflineToolContext, paths: DataDirPaths): Promise<OfflineDefragResult> {
   const { kind, storeDir } = findDatabaseFiles(tool.disk, paths.snapDir);
   if (kind !== 'store' || storeDir === undefined) return defragBolt(tool, paths.databaseFile);
-  const lock = await acquireDataDirLock(tool, `${paths.memberDir}/lock`, paths.databaseFile);
+  // This tool holds the WAL's lock already.
+  const lock = await acquireDataDirLock(tool, { ...paths, walDir: undefined }, paths.databaseFile);
   try {
     return await defragRevisionLog(tool, storeDir, readAllRows);
   } catch (error) {

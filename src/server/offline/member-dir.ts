@@ -70,7 +70,7 @@ function dataDirHint({ disk }: OfflineToolContext, given: string): string {
 }
 
 async function lockMember(tool: OfflineToolContext, paths: DataDirPaths): Promise<() => void> {
-  const lock = await acquireDataDirLock(tool, `${paths.memberDir}/lock`, paths.databaseFile);
+  const lock = await acquireDataDirLock(tool, paths, paths.databaseFile);
   return () => lock.release();
 }
 

@@ -1,4 +1,5 @@
 /** Opens a store for reading only: a bbolt file, or the revision log of a data directory. */
+import { resolve } from 'node:path';
 import { type Disk, DiskError, type DiskLock } from '../../base/disk.ts';
 import { bucketNames, type BucketName, StoreCorruptError } from '../../store/backend.ts';
 import { BoltReader } from '../../store/bbolt/bolt-reader.ts';
@@ -8,7 +9,7 @@ import { defaultBackendOptions, type LogBackend, openBackend } from '../../store
 import { checkpointFileName } from '../../store/revlog/checkpoint/checkpoint.ts';
 import { authBuckets } from '../../store/revlog/recovery/log-losses.ts';
 import { parseSegmentName } from '../../store/revlog/format.ts';
-import { stripTrailingSlashes } from '../bootstrap/data-dir.ts';
+import { hasLockedSegment, type LockedPaths, stripTrailingSlashes, tryLockDataDir } from '../bootstrap/data-dir.ts';
 import { resolveDatabasePath } from '../bootstrap/database-file.ts';
 import { OfflineToolError } from './errors.ts';
 import { OverlayDisk } from './overlay-disk.ts';
@@ -180,9 +181,17 @@ function reportTornTail({ salvage, storageLog }: OfflineToolContext, { tornAtOpe
  * @throws OfflineToolError if the lock is not released in time
  */
 async function lockMember(tool: OfflineToolContext, dir: string): Promise<DiskLock | undefined> {
-  const m = /^(.*)\/snap\/db(?:\.store)?$/.exec(withForwardSlashes(dir));
-  if (m === null || tool.disk.stat(`${m[1] as string}/lock`) === undefined) return undefined;
-  return lockUnlessReadOnly(tool, dir, () => acquireDataDirLock(tool, `${m[1] as string}/lock`, dir));
+  const { disk } = tool;
+  const findMemberDir = (path: string): string | undefined =>
+    /^(.*)\/snap\/db(?:\.store)?$/.exec(withForwardSlashes(path))?.[1];
+  const memberDir = findMemberDir(dir) ?? findMemberDir(resolve(dir));
+  if (memberDir === undefined) return undefined;
+  const path = `${memberDir}/lock`;
+  if (disk.stat(path) !== undefined)
+    return lockUnlessReadOnly(tool, dir, () => waitForLock(tool, dir, () => disk.lock(path)));
+  // A tool that only reads creates no lock file.
+  const paths = { memberDir, backendDir: dir, walDir: `${memberDir}/wal` };
+  return waitForLock(tool, dir, () => (hasLockedSegment(disk, paths) ? undefined : { release: () => undefined }));
 }
 
 /**
@@ -209,12 +218,20 @@ export async function lockUnlessReadOnly<T>(
   }
 }
 
-/** Waits for a lock until the tool's timeout. @throws OfflineToolError */
-export async function acquireDataDirLock(tool: OfflineToolContext, path: string, dir: string): Promise<DiskLock> {
-  const { clock, disk, lockTimeoutMs } = tool;
+/** Waits for the lock of a data directory until the tool's timeout. @throws OfflineToolError */
+export function acquireDataDirLock(tool: OfflineToolContext, paths: LockedPaths, dir: string): Promise<DiskLock> {
+  return waitForLock(tool, dir, () => tryLockDataDir(tool.disk, paths));
+}
+
+async function waitForLock(
+  tool: OfflineToolContext,
+  dir: string,
+  tryLock: () => DiskLock | undefined,
+): Promise<DiskLock> {
+  const { clock, lockTimeoutMs } = tool;
   const start = clock.mono();
   for (;;) {
-    const lock = disk.lock(path);
+    const lock = tryLock();
     if (lock !== undefined) return lock;
     if (lockTimeoutMs > 0 && clock.mono() - start >= lockTimeoutMs)
       throw new OfflineToolError(`failed to lock ${dir}: timeout`, {
