@@ -313,6 +313,12 @@ export const unknownPromoteErrorText = 'member promote: unknown error';
 /** The condition of a member whose disk completes no writes. Its Status response lists the text under `errors`. */
 export const diskStalledStatus: Status = { code: Code.Unavailable, message: 'etcdserver: the disk is stalled' };
 
+/** The condition of a member that has lost its files while running. Its Status response lists the text, too. */
+export const dataFilesMissingStatus: Status = {
+  code: Code.Unavailable,
+  message: "etcdserver: the member's data files were removed or replaced; save a snapshot before any restart",
+};
+
 /** The refusal after which etcd's Go client repeats a write at its next endpoint. Source: `isSafeRetryMutableRPC`. */
 export const noConnectionStatus: Status = { code: Code.Unavailable, message: 'there is no connection available' };
 

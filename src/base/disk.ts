@@ -24,8 +24,11 @@ export interface Disk {
    * the end of the process. Undefined when another process has the lock.
    */
   lock(path: string): DiskLock | undefined;
-  /** Bytes free for this process on the file system of `path`. */
-  freeBytes(path: string): number;
+  /**
+   * Bytes free on the file system of `path`, as `df` shows them.
+   * @param withReserve  also counts the blocks that are reserved for root, if this process may use them
+   */
+  freeBytes(path: string, withReserve?: boolean): number;
   /**
    * Creates a thread that runs slow operations in order. `name` appears in diagnostics. Threads do
    * not wait for each other.
@@ -95,8 +98,17 @@ export interface DiskFile {
    * false when another process has it.
    */
   lock(): boolean;
+  /** Checks whether `path` still leads to this open file. Only for real files, which other programs can take away. */
+  comparePath?(path: string): PathComparison;
+  /** Whether `comparePath` would say `same`, without blocking the event loop on a file system that hangs. */
+  isAtPath?(path: string): Promise<boolean>;
+  /** Keeps the descriptor and its lock, also after `close`, until the returned function is called. */
+  keepOpen?(): () => void;
   close(): void;
 }
+
+/** What a path leads to, compared with an open file. `unknown`: the file is closed, or `stat` has failed otherwise. */
+export type PathComparison = 'same' | 'different' | 'absent' | 'unknown';
 
 export interface DiskLock {
   release(): void;

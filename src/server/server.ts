@@ -23,6 +23,8 @@ import type { CleanupStack } from './start/cleanup-stack.ts';
 import type { WalReplay } from './wal/replay.ts';
 import { prepareDataDir } from './start/open-data-dir.ts';
 import { CurrentStore } from './start/current-store.ts';
+import { DataFileGuard } from './start/data-file-guard.ts';
+import { guardDisk, isCausedByMissingFiles } from './start/guarded-disk.ts';
 import { RunningMarker } from './start/running-marker.ts';
 import { refuseKnownMember } from './start/fence-member.ts';
 import { buildMissingIndex } from './start/missing-index.ts';
@@ -75,7 +77,8 @@ export async function startServer(options: ServerOptions): Promise<RunningServer
     for (const fn of undo.splice(0).reverse()) await fn();
   };
   try {
-    return await startComponents(options, undo, stopAll);
+    const files = new DataFileGuard(options);
+    return await startComponents({ ...options, disk: guardDisk(options.disk, files) }, files, undo, stopAll);
   } catch (error) {
     await stopAll();
     throw error;
@@ -106,6 +109,7 @@ class FatalErrorLatch {
 /** Starts all components. Each step pushes its cleanup onto `undo`. */
 async function startComponents(
   options: ServerOptions,
+  files: DataFileGuard,
   undo: CleanupStack,
   stopAll: () => Promise<void>,
 ): Promise<RunningServer> {
@@ -126,6 +130,7 @@ async function startComponents(
   const remote = options.remote ?? peers?.createRemoteClusterClient(config, clock, log, peerTls);
   const prepared = await prepareDataDir(options, urls, undo, remote);
   const { paths, initialized, usesEtcdTools, inspectedWal, retireBoltFile } = prepared;
+  undo.push(() => files.close());
   const fatalError = new FatalErrorLatch(options.onFatal);
   const metrics = new ServerMetrics(config.metricsLevel, clock);
   // A member without ports is part of a test or of another program, whose stops are not its own.
@@ -145,13 +150,13 @@ async function startComponents(
   metrics.bindDisk(disk, [paths.backendDir, paths.walDir]);
   const times = new RevisionTimes({ clock, disk, log, dir: paths.memberDir, isNew: !initialized });
   undo.push(() => times.flush().finally(() => times.close()));
-  const store = await openStore(options, { paths, metrics, fatalError, times, peerTls });
+  const store = await openStore(options, { paths, metrics, fatalError, times, peerTls, files });
   if (prepared.wasRewound) store.repairedRows++;
   let isAccepted = false;
   undo.push(async () => {
-    if (fatalError.happened) return;
-    // A refused start neither commits nor exports the store.
-    if (isAccepted) await store.close();
+    // A refused start or a fatal error neither commits nor exports the store.
+    if (isAccepted && !fatalError.happened)
+      await store.close({ mayExport: files.beforeClosingStore(() => store.isReplacedOnDisk()) });
     else store.backend.abandon();
   });
 
@@ -171,6 +176,7 @@ async function startComponents(
     { paths, metrics, fatalError, store, urls, remote, inspectedWal, usesEtcdTools },
     undo,
   );
+  undo.push(() => files.beforeClosingWal());
   retireBoltFile();
   isAccepted = true;
   await store.maybeDefragment();
@@ -188,6 +194,7 @@ async function startComponents(
       times,
       state,
       markers,
+      files,
       peers,
       peerTls,
       onFatal: fatalError.report,
@@ -202,6 +209,12 @@ async function startComponents(
     undo,
   );
   const { member, transport, peerNetwork } = made;
+  state.wal.areFilesInPlace = () => files.mayChange();
+  files.start({
+    wal: () => state.wal.currentSegment,
+    store: () => store.backend.lastSegment,
+    onChange: (areMissing) => member.setFilesMissing(areMissing),
+  });
   reportRecoveryToGuard(lone, options, { member, state, initialized, fatalError });
   const hasV2Requests = state.raftInitial.entries.some(isV2Entry);
   releaseRecoveredEntries(state);
@@ -210,7 +223,10 @@ async function startComponents(
   const audit = openAuditLog(options, member, metrics);
   if (peerNetwork !== undefined && audit !== undefined) peerNetwork.onPromoted = (id, peer) => audit.promoted(id, peer);
   if (audit !== undefined) member.duties.onExpired = (lease, revision) => audit.expired(lease, revision);
-  const onHandlerError = createHandlerErrorCallback(log, fatalError.report);
+  const onHandlerError = createHandlerErrorCallback(log, (error) => {
+    // A member without its files may hold the last copy of the data, so it must keep running.
+    if (!isCausedByMissingFiles(error, files)) fatalError.report(error);
+  });
   const { logins, clients, quotas, writes, endWaits } = registerServices(table, member, {
     snapshots: createSnapshotSource(member, clock),
     watchTimes: metrics.watchTimes,
@@ -247,6 +263,7 @@ async function startComponents(
     clientServer,
     fatalError,
     endWaits,
+    onHandlerError,
     stopAll: () => {
       isStopRequested = true;
       return stopAll();
@@ -409,13 +426,20 @@ interface StoreDependencies {
 
 async function openStore(
   options: ServerOptions,
-  { paths, metrics, fatalError, times, peerTls }: StoreDependencies & Pick<MemberAssemblyOptions, 'times' | 'peerTls'>,
+  {
+    paths,
+    metrics,
+    fatalError,
+    times,
+    peerTls,
+    files,
+  }: StoreDependencies & Pick<MemberAssemblyOptions, 'times' | 'peerTls' | 'files'>,
 ): Promise<CurrentStore> {
   const { clock, log } = options;
   const began = clock.mono();
   await buildMissingIndex({ ...options, dir: paths.backendDir });
   const open = (): CurrentStore =>
-    new CurrentStore({ server: options, paths, metrics, onFatal: fatalError.report, times });
+    new CurrentStore({ server: options, paths, metrics, onFatal: fatalError.report, times, files });
   let store: CurrentStore;
   try {
     store = open();
@@ -498,13 +522,14 @@ interface ServerComponents {
   readonly clientServer: ClientServer | undefined;
   readonly fatalError: FatalErrorLatch;
   readonly endWaits: () => Promise<void>;
+  readonly onHandlerError: (error: unknown) => void;
   readonly stopAll: () => Promise<void>;
 }
 
-function createRunningServer({ clock, log }: ServerOptions, parts: ServerComponents): RunningServer {
+function createRunningServer({ clock }: ServerOptions, parts: ServerComponents): RunningServer {
   const { made, store, table, metrics, times, audit, ports, clientServer, fatalError, endWaits, stopAll } = parts;
   const { member, raft } = made;
-  const onHandlerError = createHandlerErrorCallback(log, fatalError.report);
+  const { onHandlerError } = parts;
   const channels = new Set<InProcessChannel>();
   const observer = (): GrpcCallObserver => (audit === undefined ? metrics.observer() : audit.over(metrics.observer()));
   return {

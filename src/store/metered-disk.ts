@@ -43,8 +43,8 @@ export class MeteredDisk implements Disk {
   lock(path: string): DiskLock | undefined {
     return this.#disk.lock(path);
   }
-  freeBytes(path: string): number {
-    return this.#disk.freeBytes(path);
+  freeBytes(path: string, withReserve?: boolean): number {
+    return this.#disk.freeBytes(path, withReserve);
   }
 
   thread(name: string, urgent?: boolean): DiskThread {

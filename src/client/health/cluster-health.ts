@@ -1,6 +1,7 @@
 /**
  * Judges a cluster's health from what its members report. The commands and the console share it.
  */
+import { dataFilesMissingStatus } from '../../api/status.ts';
 import { faultTolerance } from './fault-tolerance.ts';
 
 /**
@@ -9,7 +10,7 @@ import { faultTolerance } from './fault-tolerance.ts';
  * - `serves`: it responds and has a leader.
  * - `cut-off`: it responds, but has no leader, so it accepts no writes and its data may be stale. Or it leads a
  * separate cluster, because it was rescued or forced to form a new cluster while the others were down.
- * - `stalled`: it responds, but its disk completes no writes, so it does not count towards the quorum.
+ * - `stalled`: it responds, but its disk completes no writes or its files are missing, so it does not count towards the quorum.
  * - `refuses`: it responds, but rejects this client's login, certificate or TLS settings.
  * - `unreachable`: it cannot be reached from here, but it is running: its peers are connected to it, or its peer port
  * accepts connections.
@@ -67,6 +68,7 @@ export interface HealthFinding {
     | 'unreachable'
     | 'cut-off'
     | 'disk-stalled'
+    | 'files-missing'
     | 'two-clusters'
     | 'apart'
     | 'invalid-url'
@@ -97,6 +99,10 @@ export const leadsOwnCluster = <Id>(member: {
   readonly status?: { readonly leader: Id } | undefined;
 }): boolean => member.presence === 'cut-off' && member.status?.leader === member.id;
 
+/** Whether the member reports that its data files were removed or replaced while it was running. */
+export const reportsMissingFiles = (status: { readonly errors: readonly string[] } | undefined): boolean =>
+  status?.errors.includes(dataFilesMissingStatus.message) === true;
+
 export function diagnoseClusterHealth(members: readonly MemberOverview[], leader: string): readonly HealthFinding[] {
   const findings: HealthFinding[] = [];
   const voters = members.filter((m) => !m.learner);
@@ -124,7 +130,8 @@ export function diagnoseClusterHealth(members: readonly MemberOverview[], leader
       if (m.presence === 'cut-off')
         findings.push({ kind: leadsOwnCluster(m) ? 'two-clusters' : 'cut-off', severe: !m.learner, member: m.id });
   for (const m of members)
-    if (m.presence === 'stalled') findings.push({ kind: 'disk-stalled', severe: !m.learner, member: m.id });
+    if (reportsMissingFiles(m.status)) findings.push({ kind: 'files-missing', severe: true, member: m.id });
+    else if (m.presence === 'stalled') findings.push({ kind: 'disk-stalled', severe: !m.learner, member: m.id });
   for (const { id, apartFrom = [] } of members)
     for (const other of apartFrom)
       if (id < other) findings.push({ kind: 'apart', severe: false, member: id, detail: other });

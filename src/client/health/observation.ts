@@ -1,5 +1,6 @@
 /** The result of probing one endpoint, and helpers that identify the member behind it. */
 import { diskStalledStatus } from '../../api/status.ts';
+import { reportsMissingFiles } from './cluster-health.ts';
 import type { ScrapedMetrics } from './metrics-text.ts';
 import type { EndpointProbe } from './endpoint-probe.ts';
 
@@ -41,9 +42,10 @@ export function reportsHavingLeader({ status, metrics }: Pick<Observation, 'stat
   return leader === undefined ? undefined : leader > 0;
 }
 
-/** Whether the member reports that its disk is stalled. etcd does not report this. */
+/** Whether the member reports that its disk is stalled, or its files are missing. etcd reports neither. */
 export function reportsStalledDisk({ status, metrics }: Pick<Observation, 'status' | 'metrics'>): boolean {
-  return status?.errors.includes(diskStalledStatus.message) ?? metrics?.sum('tsetcd_disk_stalled') === 1;
+  if (status === undefined) return metrics?.sum('tsetcd_disk_stalled') === 1;
+  return status.errors.includes(diskStalledStatus.message) || reportsMissingFiles(status);
 }
 
 /** The metrics, if they come from the member that sent the status. */

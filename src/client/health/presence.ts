@@ -8,7 +8,7 @@
  * connections. It is `gone` only if all of these are negative.
  */
 import type { Member, StatusResponse } from '../../api/gen/etcdserverpb.ts';
-import type { MemberState } from './cluster-health.ts';
+import { type MemberState, reportsMissingFiles } from './cluster-health.ts';
 import { urlHostname, isLoopback } from './hosts.ts';
 import type { PeerPortProbe } from './peer-port-probe.ts';
 import { findBrokenPeerLinks, clearStaleLearnerLeaders } from './peer-links.ts';
@@ -143,6 +143,7 @@ export function classifyMembers(
     });
 
     if (at !== undefined && didEndpointRespond(at)) {
+      if (reportsMissingFiles(at.status)) return as('stalled', false, 'its data files were removed or replaced');
       if (reportsStalledDisk(at)) return as('stalled', false, 'its disk completes no writes');
       const leads = reportsHavingLeader(at);
       if (leads === false) return as('cut-off', false, 'it has no leader');

@@ -630,6 +630,11 @@ export const englishTexts = {
         'Check whether the members reach each other at their peer URLs, and whether their certificates are valid. Its log shows the reason.',
     },
     'disk-stalled': stalledDisk,
+    'files-missing': {
+      text: 'The data files of this member were removed or replaced while it was running. It accepts no writes.',
+      remedy:
+        'Save a snapshot from it before any restart, with `tsetcd snapshot save`. If the files were moved, move them back.',
+    },
     'two-clusters': {
       text: 'This member leads a cluster of its own, since it was rescued or started with --force-new-cluster: each cluster accepts writes that the other never receives.',
       remedy: 'Take a snapshot of both clusters, and continue with one. `tsetcd doctor` says how.',

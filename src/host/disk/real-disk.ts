@@ -8,9 +8,12 @@ import {
   type DiskStat,
   type DiskThread,
   type FileOpenOptions,
+  type PathComparison,
 } from '../../base/disk.ts';
 import { permissionBits, removePath, renamePath, syncDirectory, unlinkFile } from '../platform/file-system.ts';
+import { countUsableBlocks } from '../platform/local-disk.ts';
 import { threadsShareFiles } from '../platform/runtime.ts';
+import { comparePath, isAtPath, readWorkingDir } from './compare-path.ts';
 import type { DiskThreadFile } from './disk-job.ts';
 import { PooledDiskThread } from './disk-pool.ts';
 import { inlineSyncMsDefault, SharedDiskThread } from './disk-thread.ts';
@@ -45,6 +48,7 @@ export class RealDisk implements Disk {
   readonly #skipSyncs: boolean;
   readonly #quickSyncMs: number;
   readonly #owner: FileOwner | undefined;
+  readonly #startDir = readWorkingDir();
   readonly #threads = new Map<string, SharedDiskThread | PooledDiskThread>();
 
   constructor(options: RealDiskOptions = {}) {
@@ -66,7 +70,7 @@ export class RealDisk implements Disk {
     if (options.exclusive === true) flags |= fs.constants.O_EXCL;
     if (options.truncate === true) flags |= fs.constants.O_TRUNC;
     const fd = withDiskError('open', path, () => this.#open(path, flags, options.mode ?? 0o600));
-    return new RealFile(path, fd, { isWritable: options.write, skipSyncs: this.#skipSyncs });
+    return new RealFile(path, fd, { isWritable: options.write, skipSyncs: this.#skipSyncs, startDir: this.#startDir });
   }
 
   list(path: string): string[] {
@@ -115,9 +119,9 @@ export class RealDisk implements Disk {
     };
   }
 
-  freeBytes(path: string): number {
+  freeBytes(path: string, withReserve = false): number {
     const s = withDiskError('statfs', path, () => fs.statfsSync(path));
-    return s.bavail * s.bsize;
+    return (withReserve ? countUsableBlocks(s) : s.bavail) * s.bsize;
   }
 
   thread(name: string, urgent = false): DiskThread {
@@ -142,27 +146,33 @@ export class RealDisk implements Disk {
   }
 }
 
+interface RealFileOptions {
+  readonly isWritable: boolean;
+  readonly skipSyncs: boolean;
+  /** The working directory when the disk was created. */
+  readonly startDir: string | undefined;
+}
+
 class RealFile implements DiskThreadFile {
   readonly path: string;
   readonly fd: number;
   readonly #isWritable: boolean;
   readonly #skipSyncs: boolean;
+  readonly #startDir: string | undefined;
   /** The descriptor for direct I/O; null if the system does not support direct I/O. */
   #uncachedFd: number | null | undefined;
   /** Set by `syncAsWritten`; null if the file is not synced that way. */
   #incrementalSync: IncrementalSync | null | undefined;
   #users = 0;
   #closed = false;
+  #isKeptOpen = false;
 
-  constructor(
-    path: string,
-    fd: number,
-    { isWritable, skipSyncs }: { readonly isWritable: boolean; readonly skipSyncs: boolean },
-  ) {
+  constructor(path: string, fd: number, { isWritable, skipSyncs, startDir }: RealFileOptions) {
     this.path = path;
     this.fd = fd;
     this.#isWritable = isWritable;
     this.#skipSyncs = skipSyncs;
+    this.#startDir = startDir;
   }
 
   size(): number {
@@ -249,6 +259,25 @@ class RealFile implements DiskThreadFile {
   lock(): boolean {
     const fd = this.#open();
     return withDiskError('lock', this.path, () => tryLockFile(fd));
+  }
+
+  comparePath(path: string): PathComparison {
+    return this.#closed && !this.#isKeptOpen ? 'unknown' : comparePath(this.fd, path, this.#startDir);
+  }
+
+  isAtPath(path: string): Promise<boolean> {
+    // The descriptor is not retained, since `close` must release the lock at once. Reading another file is harmless.
+    return this.#closed ? Promise.resolve(false) : isAtPath(this.fd, path);
+  }
+
+  keepOpen(): () => void {
+    if (this.#closed) return () => undefined;
+    this.retainFd();
+    this.#isKeptOpen = true;
+    return () => {
+      this.#isKeptOpen = false;
+      this.releaseFd();
+    };
   }
 
   close(): void {

@@ -4,6 +4,7 @@ import { compareVersions, majorMinorVersion, etcdServerVersion } from '../../bas
 import { type DowngradeInfo, type Member, AlarmType } from '../../api/gen/etcdserverpb.ts';
 import {
   diagnoseClusterHealth,
+  reportsMissingFiles,
   leadsOwnCluster,
   type MemberOverview,
   quotaWarningRatio,
@@ -87,7 +88,9 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
       case 'quorum-at-risk':
         yield found(
           `${here} of ${voters.length} voters are up: ${hasMajority(here, voters.length) ? 'if one more fails, writes stop' : 'no quorum, so writes fail'}`,
-          (voters.every((m) => m.takesPart !== false || m.presence === 'unstarted') && unstartedVoterRemedy(c)) ||
+          (voters.some((m) => reportsMissingFiles(m.status)) &&
+            'restart or replace no member until you have saved a snapshot: snapshot save FILE') ||
+            (voters.every((m) => m.takesPart !== false || m.presence === 'unstarted') && unstartedVoterRemedy(c)) ||
             'start the members that are down, or replace them: cluster replace',
         );
         break;
@@ -101,6 +104,12 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
         yield found(
           `the disk of ${name} is stalled: the member accepts no writes, and does not count towards the quorum`,
           'check its disk or volume, and do not stop another member meanwhile. It recovers when the disk does; if the disk is lost: cluster replace',
+        );
+        break;
+      case 'files-missing':
+        yield found(
+          `the data files of ${name} were removed or replaced while it was running: it accepts no writes, and its process may hold the last copy of the data`,
+          'save a snapshot from it before any restart: snapshot save FILE. If the files were moved, move them back. See docs/runbooks/damaged-data.md',
         );
         break;
       case 'two-clusters':

@@ -10,6 +10,7 @@
  *                 transaction)
  *   db.export     an export that is still being written; a start removes it
  *   db.damaged    a corrupt file that was replaced by the placeholder
+ *   db.set-aside  a file that somebody put at `db` while the member was running
  *
  * The placeholder is durable before a member applies entries, so etcd never sees an outdated
  * export. Each step is one rename, which is durable before the next.
@@ -230,10 +231,33 @@ export async function closeAndExportStore(options: CloseStoreOptions): Promise<v
   const left =
     exported &&
     (await softly(() => {
+      setAsideForeignDatabase(options);
       installExportedDatabase(disk, snapDir);
       return true;
     }));
   if (!left) await softly(() => (disk.removeTree(export_), true));
+}
+
+/** A running member has the placeholder at `db`. Anything else is the operator's. @throws DiskError */
+export function hasForeignDatabase(disk: Disk, snapDir: string): boolean {
+  const { db } = databasePathsIn(snapDir);
+  return disk.stat(db) !== undefined && !isPlaceholderPath(disk, db);
+}
+
+/** The file may be the only copy of a backup. */
+function setAsideForeignDatabase({ disk, log, snapDir }: CloseStoreOptions): void {
+  if (!hasForeignDatabase(disk, snapDir)) return;
+  const { db } = databasePathsIn(snapDir);
+  let aside = `${db}.set-aside`;
+  for (let n = 2; disk.stat(aside) !== undefined; n++) aside = `${db}.set-aside-${n}`;
+  disk.rename(db, aside);
+  disk.syncDir(snapDir);
+  log.warn('the bbolt file was replaced while the member was running; setting it aside, and keeping the current data', {
+    event: 'databaseSetAside',
+    path: db,
+    'set-aside': aside,
+    advice: 'to restore a snapshot, use tsetcd util snapshot restore with a new data directory',
+  });
 }
 
 /**

@@ -60,7 +60,6 @@ export async function installReceivedDatabase(
   const isStore = disk.stat(path)?.isDirectory === true;
   const built = isStore ? path : `${snapDir}/tmp-db-${hex16(metadata.index)}`;
   const outgoing = `${snapDir}/tmp-db-former`;
-  disk.removeTree(outgoing);
   if (!isStore) {
     disk.removeTree(built);
     if (options.build !== undefined) await options.build(path, built);
@@ -73,6 +72,8 @@ export async function installReceivedDatabase(
   // start installs the received database instead.
   if (options.isClosing?.() === true) return new Promise(() => undefined);
   failpoint('applyBeforeOpenSnapshot');
+  // This also fails, while the current store still serves, if the member's files have been taken away.
+  disk.removeTree(outgoing);
   former.abandon();
   try {
     disk.rename(backendDir, outgoing);

@@ -42,7 +42,9 @@ export interface MemberFacade {
   readonly isLeader: boolean;
   readonly isLearner: boolean;
   /** Whether the member's disk is stalled. */
-  readonly stall: Readonly<Pick<StallMonitor, 'state' | 'onChange'>>;
+  readonly stall: Readonly<Pick<StallMonitor, 'state' | 'cause' | 'onChange'>>;
+  /** The error for a write while the member is stalled. */
+  readonly stallRefusal: Status;
   raftStatus(): RaftStatus;
   /**
    * Unique ids for requests and leases: upper 16 bits from the member id, then time, then a counter (see

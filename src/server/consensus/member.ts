@@ -1,6 +1,7 @@
 /** A running member: raft, the ready loop and the components around them. Services use it through `MemberFacade`. */
-import type { InternalRaftRequest } from '../../api/gen/etcdserverpb.ts';
+import { AlarmRequest_AlarmAction, type InternalRaftRequest } from '../../api/gen/etcdserverpb.ts';
 import { errors, type Status } from '../../api/status.ts';
+import { emptyBytes } from '../../base/bytes.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { formatDuration } from '../../base/duration.ts';
 import { failpoint, failpointWithCallback } from '../../base/failpoint.ts';
@@ -22,6 +23,7 @@ import type { DurableRaftLog, RaftSnapshotFiles } from './raft-storage.ts';
 import { MemberBackgroundTasks } from './background-tasks.ts';
 import type { LeaseInfo, MemberChangeCallback, MemberFacade } from './facade.ts';
 import { EntryApplier } from './entry-applier.ts';
+import { createHeldLog, type HeldLog } from './held-log.ts';
 import { InitialCampaign } from './initial-campaign.ts';
 import { LeaderTracker } from './leader-tracker.ts';
 import { LeaseRequestRouter } from './lease-requests.ts';
@@ -64,6 +66,17 @@ const removedStopMs = 1000;
  * remaining voter that restarts at that moment would still need its vote.
  */
 const removedVoterStopMs = 5 * 60 * 1000;
+
+/** Whether a request only reads or logs in, although it goes through raft. */
+const isLoginOrRead = (request: RaftRequest): boolean =>
+  request.alarm === undefined
+    ? (request.authenticate ??
+        request.authStatus ??
+        request.authUserGet ??
+        request.authUserList ??
+        request.authRoleGet ??
+        request.authRoleList) !== undefined
+    : (request.alarm.action ?? AlarmRequest_AlarmAction.GET) === AlarmRequest_AlarmAction.GET;
 
 export interface MemberOptions {
   readonly config: ServerConfig;
@@ -147,6 +160,7 @@ export class Member implements MemberFacade, ReadyLoopHooks {
 
   readonly #options: MemberOptions;
   readonly #raft: RaftMachine;
+  readonly #durableLog: HeldLog;
   readonly #ids: RequestIdGenerator;
   readonly #spans = new RaftTraceSpans();
   readonly #initialCampaign: InitialCampaign;
@@ -185,6 +199,7 @@ export class Member implements MemberFacade, ReadyLoopHooks {
     this.cluster = options.cluster;
     this.#backend = options.backend;
     this.#raft = options.raft;
+    this.#durableLog = createHeldLog(options.durableLog, () => this.stall.areFilesMissing && !this.#soleVoter);
     const { config, clock, memberId } = options;
     this.requestTimeoutMs = 5000 + 2 * config.electionMs;
     this.#ids = new RequestIdGenerator(memberId, clock.wall(), options.newestIdMs);
@@ -306,10 +321,10 @@ export class Member implements MemberFacade, ReadyLoopHooks {
 
   #makeLoop(): ReadyLoop {
     const { config, memberId, raft, transport, clock, log, backend } = this.#componentOptions;
-    const { durableLog, snapshots, snapshotIndex, logCutEntries, prefersLog, keepsLog, loopClock } = this.#options;
+    const { snapshots, snapshotIndex, logCutEntries, prefersLog, keepsLog, loopClock } = this.#options;
     return new ReadyLoop({
       raft,
-      log: durableLog,
+      log: this.#durableLog,
       snapshots,
       backend,
       transport,
@@ -395,6 +410,28 @@ export class Member implements MemberFacade, ReadyLoopHooks {
   }
   #corruptHandoverMs = -Infinity;
 
+  /**
+   * Reports that the member's files have been removed or replaced, or have returned. An only voter keeps writing to its
+   * open files, for logins and expiring leases. Any other member stops writing its log.
+   */
+  setFilesMissing(areMissing: boolean): void {
+    if (this.#stopped) return;
+    this.stall.areFilesMissing = this.loop.abstains = areMissing;
+    if (!areMissing) this.#durableLog.resume();
+    // A leader hands over only while it waits for a write.
+    else if (this.isLeader && !this.#soleVoter) this.#raft.propose(emptyBytes);
+    this.loop.wake();
+  }
+
+  get #isAloneWithoutFiles(): boolean {
+    return this.stall.areFilesMissing && this.#soleVoter;
+  }
+
+  /** After "no leader", clients can safely try another member. Where there is none, they learn the cause instead. */
+  get stallRefusal(): Status {
+    return this.#isAloneWithoutFiles ? this.stall.cause : errors.noLeader;
+  }
+
   get backend(): Backend {
     return this.#backend;
   }
@@ -449,7 +486,8 @@ export class Member implements MemberFacade, ReadyLoopHooks {
   }
 
   propose(request: RaftRequest, auth: AuthInfo | undefined, completion: ProposalCallback): void {
-    if (this.#admits(completion, this.config.priorityRequest && request.leaseRevoke !== undefined))
+    const ignoresStall = this.#isAloneWithoutFiles && isLoginOrRead(request);
+    if (this.#admits(completion, this.config.priorityRequest && request.leaseRevoke !== undefined, ignoresStall))
       this.proposals.propose(request, auth, completion);
   }
 
@@ -463,12 +501,12 @@ export class Member implements MemberFacade, ReadyLoopHooks {
     if (this.#admits(completion, false)) this.proposals.proposeEncoded(field, request, auth, completion, message);
   }
 
-  /** Whether a request may be proposed; if not, fails it. After "no leader", clients can safely try another member. */
-  #admits(completion: ProposalCallback, priority: boolean): boolean {
-    const isStalled = this.stall.state !== 'none';
+  /** Whether a request may be proposed; if not, fails it. */
+  #admits(completion: ProposalCallback, priority: boolean, ignoresStall = false): boolean {
+    const isStalled = this.stall.state !== 'none' && !ignoresStall;
     if (!isStalled && !this.#tooBusy(priority)) return true;
     this.proposals.failed++;
-    completion.complete(isStalled ? errors.noLeader : errors.tooManyRequestsUnknown, undefined);
+    completion.complete(isStalled ? this.stallRefusal : errors.tooManyRequestsUnknown, undefined);
     return false;
   }
 

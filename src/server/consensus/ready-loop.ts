@@ -116,7 +116,16 @@ export interface ReadyLoopHooks {
   confChangeInStore(entry: Entry): void;
 }
 
+/** The messages that count towards a quorum without waiting for the disk. */
+const quorumSignals: ReadonlySet<MessageType> = new Set([
+  MessageType.MsgHeartbeatResp,
+  MessageType.MsgPreVote,
+  MessageType.MsgPreVoteResp,
+]);
+
 export class ReadyLoop {
+  /** Withholds `quorumSignals`. The leader then also sends no snapshots, which this member could not store. */
+  abstains = false;
   readonly #options: ReadyLoopOptions;
   readonly #raft: RaftMachine;
   readonly #clock: Clock;
@@ -505,6 +514,7 @@ export class ReadyLoop {
         this.#catchUp.begin(m);
         continue;
       }
+      if (this.abstains && quorumSignals.has(m.type)) continue;
       if (m.type === MessageType.MsgHeartbeat) this.#watchHeartbeat(m.to);
       (out ??= []).push(m);
     }

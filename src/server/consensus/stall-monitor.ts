@@ -1,7 +1,9 @@
 /**
  * Detects that a member's disk has stopped completing writes (rule F-11). Health checks, request admission, the member's
  * status and its metrics all use the resulting state. A disk that is slow, but advances, is not stalled.
+ * A member whose files were removed or replaced is, since none of its writes would last (rule F-16).
  */
+import { dataFilesMissingStatus, diskStalledStatus, type Status } from '../../api/status.ts';
 import { formatDuration } from '../../base/duration.ts';
 import { HandleList } from '../../base/handle-list.ts';
 import type { Log } from '../../base/log.ts';
@@ -53,6 +55,10 @@ export class StallMonitor {
   state: StallState = 'none';
   /** `DiskFacts.waitMs` at the last tick. */
   waitMs = 0;
+  /** Takes effect at the next tick. */
+  areFilesMissing = false;
+  /** Why the member is stalled, if it is. */
+  cause: Status = diskStalledStatus;
 
   constructor(limits: StallLimits, log: Log) {
     this.#limits = limits;
@@ -63,16 +69,26 @@ export class StallMonitor {
   update(waitMs: number, isBehind: boolean): void {
     if (!isBehind || waitMs <= this.waitMs) this.#behindFromMs = waitMs;
     const before = this.state;
-    this.state = decideStallState({ waitMs, behindMs: waitMs - this.#behindFromMs }, this, this.#limits);
+    if (this.areFilesMissing) {
+      this.state = isBehind ? 'outdated' : 'read-only';
+      this.cause = dataFilesMissingStatus;
+    } else {
+      this.state = decideStallState({ waitMs, behindMs: waitMs - this.#behindFromMs }, this, this.#limits);
+      if (before === 'none') this.cause = diskStalledStatus;
+    }
     this.waitMs = waitMs;
     if (this.state === before) return;
+    if (this.cause === diskStalledStatus) this.#logChange(before);
+    for (const listener of this.#listeners.items()) listener(this.state);
+  }
+
+  #logChange(before: StallState): void {
     if (before === 'none')
       this.#log.warn('the disk is stalled; refusing requests until it completes writes again', {
         event: 'diskStalled',
-        took: formatDuration(waitMs),
+        took: formatDuration(this.waitMs),
       });
     if (this.state === 'none') this.#log.info('the disk has recovered; serving requests', { event: 'diskRecovered' });
-    for (const listener of this.#listeners.items()) listener(this.state);
   }
 
   /** Returns a function that unregisters the listener. */

@@ -1,7 +1,6 @@
 /** `/health`, `/livez` and `/readyz`: a member's answers to health probes. */
 import { openEndedKeyRange } from '../../store/key-ranges.ts';
 import { alarmName } from '../alarm/alarm-store.ts';
-import { diskStalledStatus } from '../../api/status.ts';
 import type { Log } from '../../base/log.ts';
 import type { MetricFamily, Counter, Gauge } from '../../base/metrics.ts';
 import type { HttpRequest, HttpResponse } from '../../wire/http.ts';
@@ -147,7 +146,7 @@ export class HealthPages {
     };
     // Liveness probes are serializable. They ignore a stall: a restart does not help, and all members may be stalled.
     if (serializable) read();
-    else if (this.#member.stall.state !== 'none') done(diskStalledStatus.message);
+    else if (this.#member.stall.state !== 'none') done(this.#member.stall.cause.message);
     else this.#member.linearizableRead((error) => (error === undefined ? read() : done(error.message)));
   }
 

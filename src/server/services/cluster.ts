@@ -1,7 +1,7 @@
 /** The Cluster service: lists, adds, removes, updates and promotes members. */
 import type { Member, MemberListResponse } from '../../api/gen/etcdserverpb.ts';
 import { Cluster } from '../../api/gen/methods.ts';
-import { errors, type Status } from '../../api/status.ts';
+import { dataFilesMissingStatus, errors, type Status } from '../../api/status.ts';
 import { mustExist } from '../../base/invariant.ts';
 import type { MemberChangeCallback } from '../consensus/facade.ts';
 import type { UnaryCall } from '../../wire/call.ts';
@@ -16,7 +16,7 @@ export function registerClusterService(context: ServiceContext): void {
   const { member } = context;
   /** A stalled member would make the change and then time out. It only forwards a promotion, which works. */
   const admitsChange = (call: FailableCall): boolean => {
-    if (member.stall.state !== 'none') context.fail(call, errors.noLeader);
+    if (member.stall.state !== 'none') context.fail(call, member.stallRefusal);
     return member.stall.state === 'none';
   };
   context.unary(Cluster.memberList, (call) => {
@@ -57,7 +57,11 @@ export function registerClusterService(context: ServiceContext): void {
   context.unary(Cluster.memberUpdate, (call) => {
     if (admitsChange(call)) member.updateMember(call.request.ID, call.request.peerURLs, listReply(context, call));
   });
-  context.unary(Cluster.memberPromote, (call) => member.promoteMember(call.request.ID, listReply(context, call)));
+  context.unary(Cluster.memberPromote, (call) => {
+    // An only voter without its files must stay the only one, or it would stop serving logins and reads.
+    if (member.stallRefusal === dataFilesMissingStatus) call.fail(dataFilesMissingStatus);
+    else member.promoteMember(call.request.ID, listReply(context, call));
+  });
 }
 
 type ListCall = Pick<UnaryCall<never, MemberListResponse>, 'reply' | 'fail'>;

@@ -10,7 +10,7 @@ import { UnaryCallAdmission, type AuthorizedHandler } from './unary-admission.ts
 import { varintSize, writeBigVarint, writeVarint } from '../../base/varint.ts';
 import type { PutRequest, ResponseHeader, TxnRequest } from '../../api/gen/etcdserverpb.ts';
 import { Auth, KV, Lease, type MethodDef } from '../../api/gen/methods.ts';
-import { diskStalledStatus, errors, noConnectionStatus, type Status } from '../../api/status.ts';
+import { errors, noConnectionStatus, type Status } from '../../api/status.ts';
 import type { TraceSpan } from '../../base/trace.ts';
 import type { GrpcHandlerTable, CallMetadata, UnaryCall } from '../../wire/call.ts';
 import type { ApplyResult, AuthInfo, ProposalCallback, RaftRequest } from '../../api/proposal.ts';
@@ -280,8 +280,8 @@ export class ServiceContext {
    */
   failOnStall(call: Pick<UnaryCall, 'fail'>): () => void {
     const { stall } = this.member;
-    if (stall.state !== 'none') call.fail(diskStalledStatus);
-    return stall.onChange(() => call.fail(diskStalledStatus));
+    if (stall.state !== 'none') call.fail(stall.cause);
+    return stall.onChange(() => call.fail(stall.cause));
   }
 
   /**

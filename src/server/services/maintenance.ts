@@ -16,7 +16,7 @@ import {
   type StatusResponse,
 } from '../../api/gen/etcdserverpb.ts';
 import { Maintenance } from '../../api/gen/methods.ts';
-import { Code, diskStalledStatus, errors, type Status } from '../../api/status.ts';
+import { Code, errors, type Status } from '../../api/status.ts';
 import type { UnaryCall } from '../../wire/call.ts';
 import type { AlarmMember } from '../alarm/alarm-store.ts';
 import { defaultQuotaBytes } from '../apply/quota.ts';
@@ -85,7 +85,7 @@ function buildStatusResponse(context: ServiceContext): StatusResponse {
   const { quotaBackendBytes } = member.config;
   const { downgrade } = member.cluster;
   const problems = member.alarms.list(0).map(formatAlarm);
-  if (member.stall.state !== 'none') problems.unshift(diskStalledStatus.message);
+  if (member.stall.state !== 'none') problems.unshift(member.stall.cause.message);
   if (member.leader === 0n) problems.unshift(errors.noLeader.message);
   return {
     header: context.currentHeader(),
@@ -118,7 +118,7 @@ function reportedStorageVersion({ cluster, backend }: ServiceContext['member']):
 
 function defragment(context: ServiceContext, call: UnaryCall<DefragmentRequest, DefragmentResponse>): void {
   const { log, backend, clock, config } = context.member;
-  if (context.member.stall.state !== 'none') return call.fail(diskStalledStatus);
+  if (context.member.stall.state !== 'none') return call.fail(context.member.stall.cause);
   const endWait = context.failOnStall(call);
   const stops = config.featureGates.get('StopGRPCServiceOnDefrag') === true;
   if (stops) context.health.set(false, 'defragment');

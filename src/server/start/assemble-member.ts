@@ -16,6 +16,7 @@ import { nullPeerTransport, type PeerTransport } from '../consensus/peer-transpo
 import type { RevisionTimes } from '../times/revision-times.ts';
 import type { ServerMetrics } from '../observe/server-metrics.ts';
 import type * as PeerModule from '../peer/peer-network.ts';
+import type { MissingFilesGuard } from './data-file-guard.ts';
 import type { CurrentStore } from './current-store.ts';
 import { ensureReceivedStoreIndex } from './complete-index.ts';
 import type { openPeerTls } from './listeners.ts';
@@ -38,6 +39,7 @@ export interface MemberAssemblyOptions {
   readonly times: RevisionTimes;
   readonly state: BootstrapResult;
   readonly markers: Markers;
+  readonly files: MissingFilesGuard;
   /** The module for talking to peers; undefined for a member that does not listen. */
   readonly peers: typeof PeerModule | undefined;
   readonly peerTls: Awaited<ReturnType<typeof openPeerTls>>;
@@ -59,7 +61,7 @@ export interface AssembledMember {
 }
 
 export function assembleMember(parts: MemberAssemblyOptions, undo: CleanupStack): AssembledMember {
-  const { server, metrics, store, times, state, onFatal, onRemoved } = parts;
+  const { server, metrics, store, times, state, files, onFatal, onRemoved } = parts;
   const { config, clock, random, log } = server;
   const turns = server.runtimeMetrics?.turns;
   const { memberId, clusterId, wal, snapshotter, backend } = state;
@@ -103,7 +105,7 @@ export function assembleMember(parts: MemberAssemblyOptions, undo: CleanupStack)
     log,
     raft,
     durableLog: durableLogFromWal(wal, raft, onFatal),
-    snapshots: createSnapshotFiles(snapshotter, metrics, clock, onFatal),
+    snapshots: createSnapshotFiles(snapshotter, metrics, clock, onFatal, files),
     transport,
     snapshotIndex: state.snapshotIndex,
     remotes: state.remotes,

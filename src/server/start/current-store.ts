@@ -2,14 +2,14 @@
  * Holds the store that is in use. When a snapshot from the leader replaces it, this class notifies every component that
  * refers to the old store or its content.
  */
-import type { Disk } from '../../base/disk.ts';
+import { type Disk, DiskError } from '../../base/disk.ts';
 import { invariant } from '../../base/invariant.ts';
 import type { LogFields } from '../../base/log.ts';
 import type { Snapshot, SnapshotMetadata } from '../../raft/types.ts';
 import type { AlarmStore } from '../alarm/alarm-store.ts';
 import type { BucketAuthStore } from '../auth/bucket-auth-store.ts';
 import type { DataDirPaths } from '../bootstrap/data-dir.ts';
-import { closeAndExportStore } from '../bootstrap/database-file.ts';
+import { closeAndExportStore, hasForeignDatabase } from '../bootstrap/database-file.ts';
 import { installReceivedDatabase } from '../bootstrap/received-database.ts';
 import type { Lessor } from '../lease/lessor.ts';
 import type { ClusterMembership } from '../membership/cluster.ts';
@@ -17,6 +17,8 @@ import { readStoredMembers } from '../membership/conf-state.ts';
 import type { WatchableStore } from '../mvcc/store.ts';
 import type { RevisionTimes } from '../times/revision-times.ts';
 import type { ServerMetrics } from '../observe/server-metrics.ts';
+import type { MissingFilesGuard } from './data-file-guard.ts';
+import { isCausedByMissingFiles } from './guarded-disk.ts';
 import { openSegmentLimit } from './file-descriptors.ts';
 import { StartupRepairError } from './startup-repair.ts';
 import { SwappableBackend } from '../../store/swappable-backend.ts';
@@ -40,6 +42,7 @@ export interface CurrentStoreOptions {
   readonly metrics: ServerMetrics;
   readonly onFatal: (error: Error) => void;
   readonly times?: Pick<RevisionTimes, 'save'> | undefined;
+  readonly files?: MissingFilesGuard | undefined;
 }
 
 /** The components that load their state from the store at startup, and again when a snapshot replaces it. */
@@ -101,6 +104,7 @@ export class CurrentStore {
       onIndexLost: onFatal,
       toleratesCorruption: true,
       notesCorruption: true,
+      locksLastSegment: true,
       onCommit: () => times?.save(),
       onExamined: () => this.onExamined(),
       onRepaired: (rows) => (this.repairedRows += rows),
@@ -160,8 +164,15 @@ export class CurrentStore {
       restore('cluster configuration', () => cluster.restore());
       member.swapBackend(next);
     };
+    const { files } = this.#options;
+    // Unless the new store has taken over, try again when the member's files have returned.
+    const swap = (): Promise<void> =>
+      this.swap(metadata, swapped).catch((error: unknown) => {
+        if (files === undefined || rest.length > 0 || !isCausedByMissingFiles(error, files)) throw error;
+        return new Promise<void>((resolve) => files.postpone(resolve)).then(swap);
+      });
     this.#waitForWatchersNotified(kv)
-      .then(() => this.swap(metadata, swapped))
+      .then(swap)
       .then(() => Promise.all(rest))
       .then(
         () => done(this.#store),
@@ -194,10 +205,21 @@ export class CurrentStore {
     await defragmentWithLogging(backend, { log, clock, path: this.#options.paths.backendDir });
   }
 
-  async close(): Promise<void> {
+  /** Whether the store's directory or `db` now holds somebody else's data. False if that cannot be read. */
+  isReplacedOnDisk(): boolean {
+    const { server, paths } = this.#options;
+    try {
+      return this.#store.isDirTakenOver() || hasForeignDatabase(server.disk, paths.snapDir);
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error;
+      return false;
+    }
+  }
+
+  async close({ mayExport = true } = {}): Promise<void> {
     this.#isClosing = true;
     const { databaseFile, disk, clock, log } = this.#options.server;
-    if (databaseFile === true)
+    if (databaseFile === true && mayExport)
       await closeAndExportStore({ disk, clock, log, snapDir: this.#options.paths.snapDir, backend: this.#store });
     else await this.#store.close();
   }

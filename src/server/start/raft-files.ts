@@ -5,6 +5,8 @@ import type { DurableRaftLog, RaftSnapshotFiles } from '../consensus/raft-storag
 import type { ServerMetrics } from '../observe/server-metrics.ts';
 import type { Snapshotter } from '../snap/snapshotter.ts';
 import type { WAL } from '../wal/wal.ts';
+import type { MissingFilesGuard } from './data-file-guard.ts';
+import { isCausedByMissingFiles } from './guarded-disk.ts';
 
 export function durableLogFromWal(
   wal: WAL,
@@ -30,14 +32,16 @@ export function createSnapshotFiles(
   metrics: ServerMetrics,
   clock: Clock,
   onFatal: (error: Error) => void,
+  files?: MissingFilesGuard,
 ): RaftSnapshotFiles {
   return {
     recorded: (index) => snapshotter.recorded(index),
-    save(snapshot, done) {
+    save: function save(snapshot, done) {
       const start = clock.mono();
       snapshotter.save(snapshot, (error, syncMs) => {
         if (error !== undefined) {
-          onFatal(error);
+          if (files !== undefined && isCausedByMissingFiles(error, files)) files.postpone(() => save(snapshot, done));
+          else onFatal(error);
           return;
         }
         metrics.snapshotFsync.observe(syncMs / 1000);

@@ -8,7 +8,7 @@
  * the WAL's syncs. They use the thread of the raft snapshot files, which is nearly idle; an additional thread would
  * cost 6 MB.
  */
-import type { Disk, DiskFile, DiskThread } from '../../base/disk.ts';
+import { type Disk, DiskError, type DiskFile, type DiskThread } from '../../base/disk.ts';
 import type { Log } from '../../base/log.ts';
 
 /** Bytes of zeros that are written and synced at a time. A slow disk (50 MB/s) needs 20 ms for them. */
@@ -134,7 +134,13 @@ export class WalSegmentPreallocator {
   }
 
   #fill(): void {
-    const spare = (this.#spare ??= this.#create());
+    try {
+      this.#spare ??= this.#create();
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error;
+      return this.#giveUp(error.message);
+    }
+    const spare = this.#spare;
     const upTo = Math.min(this.#segmentBytes, this.#filled + sliceBytesMax);
     this.#filling = true;
     this.thread().submit(

@@ -135,6 +135,8 @@ export class WAL {
   #submittedAtMs = 0;
   /** The duration of the latest sync, ms. */
   syncMs = 0;
+  /** Whether the member's files are still at their paths. If not, the current segment grows beyond its size. */
+  areFilesInPlace: () => boolean = () => true;
   #state: HardState;
   #lastIndex: number;
   #failed = false;
@@ -337,6 +339,12 @@ export class WAL {
   /** Index of the last saved entry. */
   get lastIndex(): number {
     return this.#lastIndex;
+  }
+
+  /** The newest segment that has its name. A segment that is being started gets it from the disk thread. */
+  get currentSegment(): WalSegmentHandle {
+    const segments = this.#segments;
+    return segments.findLast(({ sequence }) => sequence <= this.#end.sequence) ?? (segments[0] as WalSegmentHandle);
   }
 
   /**
@@ -546,9 +554,9 @@ export class WAL {
     const ops: DiskOp[] = [{ kind: 'write', file: segment.file, bytes, position: this.#position }];
     this.#position += writer.length;
     this.#filling.writer.crc = writer.crc;
-    if (this.#position >= this.#segmentBytes) {
-      if (!this.#addCut(ops, segment)) return;
-    } else if (mustSync) ops.push({ kind: 'sync', file: segment.file });
+    const isCut = this.#position >= this.#segmentBytes && this.areFilesInPlace() && this.#addCut(ops, segment);
+    if (this.#failed) return;
+    if (mustSync && !isCut) ops.push({ kind: 'sync', file: segment.file });
     this.#nextEnd = this.#currentEnd();
     const brief = this.#alone && writer.length <= briefBytesMax && ops.length <= 2;
     const run = (): void => {
@@ -562,7 +570,7 @@ export class WAL {
   /**
    * Adds the operations that close the full segment and open the next one (rule D-10). They truncate the old segment to
    * its content and sync it; write and sync the header of the new one under a temporary name; rename it; and sync the
-   * directory.
+   * directory. Returns false if there is no next segment.
    */
   #addCut(ops: DiskOp[], full: WalSegmentHandle): boolean {
     const name = formatWalSegmentName(full.sequence + 1, this.#lastIndex + 1);
@@ -572,7 +580,7 @@ export class WAL {
       spare = this.#spares.take();
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
-      this.#fail(error);
+      if (this.areFilesInPlace()) this.#fail(error);
       return false;
     }
     const header = new WalRecordWriter(4096);
@@ -597,7 +605,9 @@ export class WAL {
   }
 
   readonly #written = (error: DiskError | undefined, syncMs: number): void => {
-    if (error !== undefined) {
+    // If the directory was taken away during a cut, all records have been synced, and only the new name is missing.
+    const isUnnamed = error?.code === 'ENOENT' && (error.op === 'rename' || error.op === 'syncDir');
+    if (error !== undefined && (!isUnnamed || this.areFilesInPlace())) {
       this.#fail(error);
       return;
     }

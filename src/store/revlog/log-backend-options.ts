@@ -36,6 +36,8 @@ export interface LogBackendOptions extends BackendOptions {
   readonly onTruncated?: ((error: StoreCorruptError) => void) | undefined;
   /** Notes corrupt segments in the directory, so that `LogBackend.resumeRepairs` finds them after a restart. */
   readonly notesCorruption?: boolean;
+  /** Locks the last segment, which shows other processes that the store is in use even if `member/lock` is deleted. */
+  readonly locksLastSegment?: boolean;
   /** Called when a corrupt segment has been examined, so that `LogBackend.missingRows` may list new rows. */
   readonly onExamined?: () => void;
   /** Whether other members may supply copies of corrupt rows. A defragmentation then waits briefly for them. */

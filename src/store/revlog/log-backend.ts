@@ -47,12 +47,13 @@ import { BackendFormatError } from './format-error.ts';
 import {
   encodeBucketChange,
   encodeRowRecord,
+  parseSegmentName,
   recordHeaderBytes,
   revisionKeyBytes,
   rowRecordBytesMin,
   rowRecordBytes,
 } from './format.ts';
-import { damagedRowError } from './log-file.ts';
+import { damagedRowError, type LogSegmentFile } from './log-file.ts';
 import { LogBackendView, withCommitMetaKeys } from './log-view.ts';
 import { IndexBulkLoader } from './checkpoint/index-bulk-loader.ts';
 import { LogScan, type LogSnapshot } from './recovery/log-scan.ts';
@@ -159,6 +160,21 @@ export class LogBackend implements Backend {
    */
   get tornAtOpen(): TornTail | undefined {
     return this.#parts.replayed.torn;
+  }
+
+  /** The segment that is being written. */
+  get lastSegment(): Pick<LogSegmentFile, 'path' | 'file'> {
+    return this.#log.tail;
+  }
+
+  /** Whether the directory holds segments, but none of this store's. @throws DiskError */
+  isDirTakenOver(): boolean {
+    const { disk, dir } = this.#parts;
+    const names = disk.stat(dir) === undefined ? [] : disk.list(dir).filter((n) => parseSegmentName(n) !== undefined);
+    const paths = new Set(names.map((name) => `${dir}/${name}`));
+    const isInPlace = ({ path, file }: LogSegmentFile): boolean =>
+      paths.has(path) && file.comparePath?.(path) !== 'different';
+    return paths.size > 0 && !this.#log.files.some(isInPlace);
   }
 
   // Raft position.

@@ -456,6 +456,7 @@ export class LogCommitter {
       );
       return;
     }
+    if (this.#parts.options.locksLastSegment === true) tail.tryLock();
     this.leaveError = undefined;
     this.#tailUnsynced = true;
     const footer = old.finish([]);

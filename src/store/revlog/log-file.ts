@@ -235,8 +235,26 @@ export class LogSegmentFile {
   /** Call this when the file will receive no more writes and none is pending. */
   finished(readers: SegmentReaderPool): void {
     this.sealed = true;
+    const reader = readers.reader(this.path);
+    try {
+      // Open a real file at once, so that it stays readable if somebody deletes it.
+      if (this.file.comparePath !== undefined) reader.size();
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error;
+      // That has happened already, so the descriptor is the only way to the file.
+      if (this.file.comparePath?.(this.path) !== 'same') return reader.close();
+    }
     this.file.close();
-    this.file = readers.reader(this.path);
+    this.file = reader;
+  }
+
+  /** Locks the file until it is finished, if the file system allows that. */
+  tryLock(): void {
+    try {
+      this.file.lock();
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error;
+    }
   }
 
   /**

@@ -5,7 +5,7 @@
  * The files are opened only for reading. Opening one for writing would make the overlay file system
  * of a container copy it as a whole.
  */
-import { DiskError, type Disk, type DiskFile } from '../../base/disk.ts';
+import { DiskError, type Disk, type DiskFile, type PathComparison } from '../../base/disk.ts';
 
 /** Number of segments that may be open by default, which is enough for a store of 6 GiB. */
 export const openSegmentsMin = 96;
@@ -96,6 +96,10 @@ class SegmentReader implements DiskFile {
     return file.onePass((read) =>
       pass((into, position) => (this.#file === file ? read(into, position) : this.read(into, position))),
     );
+  }
+
+  comparePath(path: string): PathComparison {
+    return this.#file?.comparePath?.(path) ?? 'unknown';
   }
 
   /** Closes the descriptor until the next read. */

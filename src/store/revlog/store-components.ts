@@ -123,6 +123,7 @@ export class StoreComponents {
       pages.close();
       throw error;
     }
+    if (options.locksLastSegment === true) this.log.tail.tryLock();
     pages.onCorruption = (error) => this.#onIndexCorrupt(error);
     removeStaleIndexFiles(disk, dir, name);
     for (const path of opened.unremoved) this.housekeeping.remove(path);

@@ -79,7 +79,7 @@ export class CheckpointSchedule {
       const bytes = this.spaceBytes();
       if (bytes === 0) return undefined;
       const needed = bytes + Math.min(bytes, reserveBytesMax);
-      const free = disk.freeBytes(dir);
+      const free = disk.freeBytes(dir, true);
       return needed <= free ? undefined : noSpaceError('an index checkpoint', dir, { needed, free });
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;

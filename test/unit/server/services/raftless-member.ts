@@ -187,6 +187,7 @@ export class RaftlessMember implements MemberFacade {
   }
 
   readonly stall = new StallMonitor({ electionMs: 1000, requestTimeoutMs: 7000 }, silentLog);
+  readonly stallRefusal = errors.noLeader;
 
   onLeaderLost(fn: () => void): () => void {
     this.#losses.add(fn);
