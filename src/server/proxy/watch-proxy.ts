@@ -2,9 +2,8 @@
  * Watches through the proxy: each client stream has its own watchers and ids, while watches on the members are shared
  * (`watch-group.ts`).
  *
- * To check its permission, a watcher first reads its range with the caller's credentials, without fetching any keys, as
- * in etcd's proxy. The response also gives the revision after which "from now on" begins, so that the watcher can join
- * an existing watch without missing anything.
+ * A watcher's permission is checked first (`permission-checks.ts`). The response also gives the revision after which
+ * "from now on" begins, so that the watcher can join an existing watch without missing anything.
  *
  * If a client stops reading, each of its watchers leaves its shared watch at the first event that it cannot take, and
  * resumes at that event once the client has read the buffered data. So a slow client uses bounded memory, delays no other
@@ -12,9 +11,9 @@
  */
 import type { WatchCreateRequest, WatchRequest, WatchResponse } from '../../api/gen/etcdserverpb.ts';
 import type { ResponseHeader } from '../../api/gen/etcdserverpb.ts';
-import { KV, Watch } from '../../api/gen/methods.ts';
+import { Watch } from '../../api/gen/methods.ts';
 import type { Event } from '../../api/gen/mvccpb.ts';
-import { Code, errors, noConnectionStatus, RpcError, type Status } from '../../api/status.ts';
+import { errors, type Status } from '../../api/status.ts';
 import { compareBytes, copyBytes, emptyBytes, isUnboundedRangeEnd } from '../../base/bytes.ts';
 import type { Log } from '../../base/log.ts';
 import { etcdErrorName } from '../../client/errors.ts';
@@ -22,16 +21,14 @@ import type { GrpcHandlerTable, StreamCall } from '../../wire/call.ts';
 import { encodeWatchControlMessage, type WireWatchId } from '../services/watch-encoder.ts';
 import { encodeWatchHeader } from './event-batch.ts';
 import { identityFromMetadata, type CallerIdentity } from './identity.ts';
-import type { PatientCallOptions } from './member-wait-layer.ts';
 import type { ProxyMetrics } from './metrics.ts';
 import { ParkedWatches } from './parked-watches.ts';
-import { longWaitMs, type StreamKind } from './patience.ts';
+import type { StreamKind } from './patience.ts';
+import { type PermissionCheck, PermissionChecks } from './permission-checks.ts';
 import { ProxyWatcher } from './proxy-watcher.ts';
 import type { RangeCache } from './range-cache.ts';
 import type { ProxyUpstream } from './upstream.ts';
 import { broadcastForReceiver, type ProxyWatchGroup, ProxyWatchHub } from './watch-group.ts';
-import { clientClock } from '../../client/timers.ts';
-import { RetryLimiter } from '../../base/retry-limiter.ts';
 
 /** Maximum number of unsent bytes per client; above this, its watchers take no further events. */
 const bufferedBytesMax = 4 * 1024 * 1024;
@@ -39,10 +36,6 @@ const bufferedBytesMax = 4 * 1024 * 1024;
  * Maximum number of unanswered watch requests per client stream. Above this, the proxy stops reading from the stream.
  */
 const requestsMax = 1024;
-/** Pause between attempts while no member answers, ms. */
-const retryMs = 300;
-/** Maximum number of permission checks that are retried at once. They pile up during an outage. */
-const concurrentRetriesMax = 128;
 /** Interval for repeating a progress request that a client is waiting for, ms. */
 const progressRequestMs = 1000;
 /** A batch of more events invalidates the whole watched range in the cache, instead of each key. */
@@ -51,30 +44,17 @@ const invalidatedKeysMax = 256;
 const invalidWatchId = -1;
 const zeroKey = new Uint8Array(1);
 
-interface PermissionCheck {
-  readonly error?: Status | undefined;
-  readonly header?: ResponseHeader | undefined;
-}
-
 export class WatchProxy {
   readonly log: Log;
   readonly upstream: ProxyUpstream;
   readonly parked: ParkedWatches;
+  readonly permissions: PermissionChecks;
   readonly #metrics: ProxyMetrics;
   readonly #cache: RangeCache;
   readonly #hubs = new Map<
     string,
     { readonly hub: ProxyWatchHub; readonly waiting: Set<WatchSession>; timer: boolean }
   >();
-  /**
-   * The permission checks in progress, by identity and key range. `running` has been sent to a member. `next` starts
-   * after it, and is shared by all watch requests that arrive meanwhile.
-   */
-  readonly #permissionChecks = new Map<
-    string,
-    { next: Promise<PermissionCheck> | undefined; readonly running: Promise<PermissionCheck> }
-  >();
-  readonly #retries = new RetryLimiter({ clock: clientClock, pauseMs: retryMs, concurrentMax: concurrentRetriesMax });
 
   constructor(options: {
     readonly upstream: ProxyUpstream;
@@ -84,6 +64,7 @@ export class WatchProxy {
   }) {
     this.upstream = options.upstream;
     this.parked = new ParkedWatches(options.upstream);
+    this.permissions = new PermissionChecks(options.upstream);
     this.#metrics = options.metrics;
     this.#cache = options.cache;
     this.log = options.log;
@@ -143,57 +124,6 @@ export class WatchProxy {
     };
     this.upstream.clock.after(progressRequestMs, again);
   }
-
-  /**
-   * Checks whether the identity may watch the range, and returns a member's current revision. Callers that arrive
-   * during a check wait for the next one, and share it. They cannot use the running check, since its revision may be
-   * older than one that they have already seen.
-   */
-  admit(identity: CallerIdentity, key: Uint8Array, end: Uint8Array): Promise<PermissionCheck> {
-    const id = `${identity.key}\n${key.length}:${Buffer.from(key).toString('latin1')}${Buffer.from(end).toString('latin1')}`;
-    const known = this.#permissionChecks.get(id);
-    if (known !== undefined) {
-      known.next ??= known.running.then(() => this.#start(id, identity, key, end));
-      return known.next;
-    }
-    return this.#start(id, identity, key, end);
-  }
-
-  #start(id: string, identity: CallerIdentity, key: Uint8Array, end: Uint8Array): Promise<PermissionCheck> {
-    const running = this.#checkPermission(identity, key, end);
-    const entry: { next: Promise<PermissionCheck> | undefined; readonly running: Promise<PermissionCheck> } = {
-      next: undefined,
-      running,
-    };
-    this.#permissionChecks.set(id, entry);
-    void running.then(() => {
-      if (this.#permissionChecks.get(id) === entry && entry.next === undefined) this.#permissionChecks.delete(id);
-    });
-    return running;
-  }
-
-  async #checkPermission(identity: CallerIdentity, key: Uint8Array, end: Uint8Array): Promise<PermissionCheck> {
-    const { layer } = this.upstream;
-    // The filter keeps the leasing layer from answering for a single key, with a revision that may be compacted.
-    const minModRevision = end.length === 0 ? 1 : 0;
-    const request = { key, rangeEnd: end, serializable: true, countOnly: true, limit: 1, minModRevision };
-    const options: PatientCallOptions = {
-      metadata: identity.metadata,
-      patience: { unsentMs: longWaitMs, refusal: noConnectionStatus },
-    };
-    // While the members are unreachable, the client waits, as it would without a proxy.
-    const isUnreachable = (error: unknown): boolean =>
-      error instanceof RpcError &&
-      error.code === Code.Unavailable &&
-      etcdErrorName(error.status) !== 'noLeader' &&
-      !layer.closed;
-    try {
-      const { header } = await this.#retries.run(() => layer.call(KV.range, request, options), isUnreachable);
-      return { header };
-    } catch (error) {
-      return { error: error instanceof RpcError ? error.status : { code: Code.Unknown, message: String(error) } };
-    }
-  }
 }
 
 type WatchCall = StreamCall<WatchRequest, WatchResponse>;
@@ -205,6 +135,7 @@ type WatchCall = StreamCall<WatchRequest, WatchResponse>;
 interface QueuedRequest {
   readonly request: WatchRequest;
   admission: PermissionCheck | undefined;
+  withdraw?: () => void;
 }
 
 /** One client's watch stream. */
@@ -267,6 +198,7 @@ class WatchSession {
     this.#stopMonitor?.();
     for (const w of this.#watchers.values()) broadcastForReceiver(w)?.remove(w);
     this.#watchers.clear();
+    for (const turn of this.#requestQueue) turn.withdraw?.();
     this.#requestQueue = [];
     this.#hub.leave();
   }
@@ -286,7 +218,7 @@ class WatchSession {
       // Copy the keys, so that the socket's buffer can be freed.
       create.key = copyBytes(create.key.length === 0 ? zeroKey : create.key);
       create.rangeEnd = copyBytes(create.rangeEnd);
-      void this.#proxy.admit(this.#identity, create.key, create.rangeEnd).then((admission) => {
+      turn.withdraw = this.#proxy.permissions.request(this.#identity, create.key, create.rangeEnd, (admission) => {
         turn.admission = admission;
         this.#processQueue();
       });

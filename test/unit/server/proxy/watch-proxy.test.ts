@@ -222,6 +222,32 @@ describe('watch proxy create request', () => {
     for (const call of members.calls.splice(0)) await call.respond(header(12));
   });
 
+  it('keeps a shared permission check until its last client has left', async () => {
+    const [a, b, c] = [client(), client(), client()];
+    for (const call of [a, b, c]) await call.send({ createRequest: { key } });
+    await members.calls.pop()?.respond(header(10));
+    const shared = members.calls.pop()!;
+    await b.cancel();
+    expect(shared.options.signal?.aborted).toBe(false);
+    await c.cancel();
+    expect(shared.options.signal?.aborted).toBe(true);
+    const late = client();
+    await late.send({ createRequest: { key } });
+    await shared.reject(errors.contextCanceled);
+    expect(members.calls[0]?.options.signal?.aborted).toBe(false);
+    await members.calls.pop()?.respond(header(12));
+    expect(late.take()).toMatchObject([{ created: true, canceled: false }]);
+  });
+
+  it('sends no permission check for a client that left while it was queued', async () => {
+    const [staying, leaving] = [client(), client()];
+    for (const call of [staying, leaving]) await call.send({ createRequest: { key } });
+    await leaving.cancel();
+    await members.calls.pop()?.respond(header(10));
+    expect(staying.take()).toMatchObject([{ created: true, canceled: false }]);
+    expect(members.calls).toEqual([]);
+  });
+
   it('is answered before later requests on the same stream', async () => {
     const a = client();
     await a.send(
