@@ -290,6 +290,11 @@ function validityErrorText(
   return `x509: certificate has expired or is not yet valid: current time ${formatCertTime(nowMs)} is ${word} ${formatCertTime(bound)}`;
 }
 
+/** Removes the current time from an error's text, so that repeats of the error compare equal. */
+export function stripCurrentTime(error: string): string {
+  return error.replace(/current time \S+/, '');
+}
+
 function formatCertTime(ms: number): string {
   return Number.isNaN(ms) ? 'unknown' : new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z');
 }

@@ -14,7 +14,9 @@ import {
   type TlsOptions,
   type TLSSocket,
 } from 'node:tls';
+import { stripCurrentTime } from '../base/certificate-chain.ts';
 import { type Log, silentLog } from '../base/log.ts';
+import { RepeatLimiter } from '../base/repeat-limiter.ts';
 import { readPeerCertificate } from '../host/platform/peer-certificate.ts';
 import type { CallPeerInfo } from './call.ts';
 import { Http1Binding } from './http1.ts';
@@ -99,6 +101,7 @@ export class ClientListener {
   readonly #handshakes = new Map<Socket, string>();
   readonly #handshakesByAddress = new Map<string, number>();
   readonly #shared: SharedConnectionCount;
+  readonly #rejections = new RepeatLimiter();
   #draining = false;
 
   constructor(options: ClientListenerOptions) {
@@ -393,11 +396,17 @@ export class ClientListener {
     // Log EOF only at debug level: load balancers and Kubernetes probe a port by connecting every few seconds without
     // sending anything.
     const level = error === 'EOF' ? 'debug' : 'warn';
+    const address = socketRemoteAddress(socket);
+    const serverName = typeof socket.servername === 'string' ? socket.servername : '';
+    const key = JSON.stringify([address.replace(/:\d+$/, ''), serverName, names, stripCurrentTime(error)]);
+    const repeats = level === 'debug' ? {} : this.#rejections.admit(key, this.#options.grpc.clock.mono());
+    if (repeats === undefined) return;
     this.#log[level](`rejected connection on ${this.#options.endpoint ?? 'client'} endpoint`, {
-      'remote-addr': socketRemoteAddress(socket),
-      'server-name': typeof socket.servername === 'string' ? socket.servername : '',
+      'remote-addr': address,
+      'server-name': serverName,
       ...names,
       error,
+      ...repeats,
     });
   }
 

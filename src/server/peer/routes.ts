@@ -14,6 +14,7 @@ import { LeaseInternalRequest, LeaseInternalResponse } from '../../api/gen/lease
 import { bareErrorText, errors, type Status } from '../../api/status.ts';
 import { utf8Text } from '../../base/bytes.ts';
 import type { Clock } from '../../base/clock.ts';
+import { RepeatLimiter } from '../../base/repeat-limiter.ts';
 import type { Disk, DiskThread } from '../../base/disk.ts';
 import { formatDuration } from '../../base/duration.ts';
 import { failpoint } from '../../base/failpoint.ts';
@@ -94,6 +95,7 @@ class Routes {
   #receiving = 0;
   /** Removed members whose streams were refused. They keep reconnecting as long as they run. */
   readonly #refusedStreams = new Set<MemberId>();
+  readonly #ignoredRequests = new RepeatLimiter();
 
   constructor(options: PeerRoutesOptions) {
     this.#options = options;
@@ -135,13 +137,19 @@ class Routes {
     const { transport, member } = this.#options;
     const refused = checkPeerCompatibility(transport.own, request.headers);
     if (refused === undefined) return true;
-    member.log.warn('request received was ignored by local member', {
-      'local-member-id': member.memberId,
+    const fields = {
       'remote-peer-id': request.headers.get('x-server-from') ?? '',
       'remote-peer-server-version': request.headers.get('x-server-version') ?? '',
       'remote-peer-cluster-id': request.headers.get('x-etcd-cluster-id') ?? '',
       error: refused,
-    });
+    };
+    const repeats = this.#ignoredRequests.admit(JSON.stringify(fields), member.clock.mono());
+    if (repeats !== undefined)
+      member.log.warn('request received was ignored by local member', {
+        'local-member-id': member.memberId,
+        ...fields,
+        ...repeats,
+      });
     sendTextResponse(response, 412, refused, { ...this.#clusterHeader, ...extra });
     return false;
   }
