@@ -60,6 +60,8 @@ const heartbeatMs = 30_000;
  */
 const changeWaitMs = 10_000;
 const changePollMs = 20;
+/** How often the log repeats that the storage is not writable, ms. */
+const reminderMs = 600_000;
 /** How often a full buffer is checked for space, ms. */
 const bufferPollMs = 200;
 /** How long a shutdown waits for all changes to arrive, and to be stored, ms. systemd kills a service after 90 s. */
@@ -219,6 +221,7 @@ class ChainRecorder {
   readonly #failedSteps = new Set<string>();
   /** Whether the storage was reported as failing, and has stored nothing since. */
   #isOutageReported = false;
+  #reminderDueMs = 0;
 
   /** Continues an existing chain of this cluster, or begins a new one. */
   static async resume(
@@ -400,6 +403,12 @@ class ChainRecorder {
   async #tick(): Promise<number> {
     this.#lag.beat();
     this.#start.leases.prefetchTtls();
+    const nowMs = this.#options.clock.mono();
+    if (!this.#writer.isFailing) this.#reminderDueMs = nowMs + reminderMs;
+    else if (nowMs >= this.#reminderDueMs) {
+      this.#reminderDueMs = nowMs + reminderMs;
+      this.#options.log(this.#describeStored());
+    }
     return tickMs;
   }
 
@@ -533,8 +542,17 @@ class ChainRecorder {
       this.#progress = { ...now, partialBytes: 0 };
     }
     if (this.#lag.tryClearProblem(follower.isOpen))
-      this.#options.log(`receiving changes again: the backup is complete up to revision ${this.#tail.last}`);
+      this.#options.log(`receiving changes again: ${this.#describeStored()}`);
     return probeMs;
+  }
+
+  /** Says how far the backup reaches. Changes that have arrived count only once they are stored. */
+  #describeStored(): string {
+    const { isFailing, storedRevision } = this.#writer;
+    const end = isFailing ? 'ends at' : 'is complete up to';
+    const reach =
+      this.#base === undefined ? 'there is no full backup yet' : `the backup ${end} revision ${storedRevision}`;
+    return isFailing ? `${this.#session.storage.name} is still not writable, and ${reach}` : reach;
   }
 
   /**

@@ -166,7 +166,6 @@ export class SegmentWriter {
   #hasFailed = false;
   /** Aborting this stops the retries: each segment gets only one more write attempt. */
   readonly #hurry = new AbortController();
-  /** The storage has all changes up to this revision. */
   #written: number;
   /** The chain state in the last stored segment. */
   #note: BackupChainState | undefined;
@@ -188,6 +187,11 @@ export class SegmentWriter {
   /** Whether the last attempt to write a segment failed. */
   get isFailing(): boolean {
     return this.#hasFailed;
+  }
+
+  /** The storage has all changes up to this revision. */
+  get storedRevision(): number {
+    return this.#written;
   }
 
   addBase({ name, sha256 }: Manifest): void {

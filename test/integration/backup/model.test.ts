@@ -183,3 +183,14 @@ it.each(Object.entries(faults))(
     expect(await found()).toBeInstanceOf(BackupLostError);
   },
 );
+
+it('a continuous backup without storage reports only the stored revision, and repeats that every ten minutes', async () => {
+  const simulation = new FaultSimulation(1, { job: 'continuous', bucket: 'plain' });
+  const { storedRevision, lines } = await simulation.runCutOffWithoutStorage(1300);
+  const state = `bucket is still not writable, and the backup ends at revision ${storedRevision}`;
+  expect(lines.filter((line) => line.includes('revision'))).toEqual([
+    `receiving changes again: ${state}`,
+    state,
+    state,
+  ]);
+});

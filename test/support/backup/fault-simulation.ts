@@ -121,6 +121,24 @@ export class FaultSimulation {
     assert.equal(this.#countLines('status of the continuous backup'), Number(isRefused), 'a refusal is logged once');
   }
 
+  /** Makes the storage fail for good, and then cuts the member off for a while. Returns what the job logs from then on. */
+  async runCutOffWithoutStorage(
+    seconds: number,
+  ): Promise<{ readonly storedRevision: number; readonly lines: string[] }> {
+    const recorder = this.#recorder as ModelRecorder;
+    await this.#work(everySeconds);
+    const storedRevision = this.#cluster.store.revision;
+    this.#storage.throttled = /./;
+    await this.#work(everySeconds);
+    const firstLine = this.log.length;
+    recorder.isCutOff = true;
+    recorder.disconnect();
+    await recorder.advance(everySeconds);
+    recorder.isCutOff = false;
+    await recorder.advance(seconds);
+    return { storedRevision, lines: this.log.slice(firstLine) };
+  }
+
   async #round(fault: FaultKind): Promise<void> {
     const [storage, recorder] = [this.#storage, this.#recorder];
     const firstLine = this.log.push(`fault: ${fault}`);
