@@ -15,9 +15,16 @@ const leaderWaitMs = 7000;
 /** Pause between rounds over members that have no leader, ms: one heartbeat interval. */
 const leaderPollMs = 100;
 
+/**
+ * An internal call option, for a call that requires a leader: the pause between rounds that find none, ms. The call
+ * gives up after the same time as without it.
+ */
+export const leaderlessPauseMs = Symbol.for('tsetcd.leaderlessPauseMs');
+export type PacedCallOptions = CallOptions & { readonly [leaderlessPauseMs]?: number };
+
 /** The state of a call whose first attempt has failed. */
 export interface RetryState {
-  readonly options: CallOptions;
+  readonly options: PacedCallOptions;
   readonly write: boolean;
   readonly beganMs: number;
   readonly timeoutMs: number | undefined;
@@ -97,7 +104,9 @@ export class CallRetrier {
       if (hasNoMember && performance.now() - retry.reachedMs >= reachTimeoutMs)
         throw unreachableError(this.#balancer.endpoints, reachTimeoutMs, error.status);
       tried.clear();
-      await this.#pause(retry, error, slot, awaitsLeader ? leaderPollMs : retryBackoffMs);
+      const pauseMs = (reason === 'noLeader' ? options[leaderlessPauseMs] : undefined) ?? retryBackoffMs;
+      retry.attempts += pauseMs / retryBackoffMs - 1;
+      await this.#pause(retry, error, slot, awaitsLeader ? leaderPollMs : pauseMs);
     }
   }
 

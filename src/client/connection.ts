@@ -206,6 +206,7 @@ export class FailoverConnection implements CallLayer {
   /** Opens a stream on some endpoint. The caller must reopen it after a failure. */
   async stream<Req, Res>(method: MethodDef<Req, Res>, options: CallOptions = {}): Promise<OpenedStream<Req, Res>> {
     const deadline = performance.now() + (options.timeoutMs ?? Infinity);
+    if (options.signal !== undefined) allowManyAbortListeners(options.signal);
     const metadata = await this.metadata(options, deadline);
     if (this.#balancer.size > 1 && !method.requestStream) metadata[failoverHeader] = 'true';
     this.#balancer.probeHungMembers(this.#auth.token);

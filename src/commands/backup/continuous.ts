@@ -3,6 +3,7 @@
  */
 import type { MethodDef } from '../../api/gen/methods.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
+import { leaderlessPauseMs, type PacedCallOptions } from '../../client/call-retrier.ts';
 import { Client } from '../../client/client.ts';
 import { hedgeAttempts } from '../../client/hedge.ts';
 import { PassThroughLayer } from '../../client/layers/layer.ts';
@@ -25,6 +26,8 @@ const batchIntervalMs = 250;
  * take several seconds, and the backup of new changes would wait that long.
  */
 const hedgeDelayMs = 1000;
+/** How often a call is repeated while there is no leader, in ms. Several calls poll at once, and each is hedged. */
+const leaderPollMs = 500;
 
 /**
  * Records a continuous backup until it is told to stop.
@@ -80,7 +83,9 @@ class RequireLeaderLayer extends PassThroughLayer {
     request: MessageInit<Req>,
     options: CallOptions = {},
   ): Promise<Res> {
-    return this.below.call(method, request, { ...options, metadata: { ...options.metadata, hasleader: 'true' } });
+    const metadata = { ...options.metadata, hasleader: 'true' };
+    const paced: PacedCallOptions = { ...options, metadata, [leaderlessPauseMs]: leaderPollMs };
+    return this.below.call(method, request, paced);
   }
 }
 

@@ -3,6 +3,7 @@ import { getEventListeners } from 'node:events';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { Auth, Cluster, KV, type MethodDef, Watch } from '../../../src/api/gen/methods.ts';
 import { Code, errors, RpcError, type Status } from '../../../src/api/status.ts';
+import { leaderlessPauseMs } from '../../../src/client/call-retrier.ts';
 import { Client } from '../../../src/client/client.ts';
 import { FailoverConnection } from '../../../src/client/connection.ts';
 import { EtcdError } from '../../../src/client/errors.ts';
@@ -258,6 +259,20 @@ describe('FailoverConnection.call', () => {
     });
     expect(asked.length).toBe(3);
     expect(hasNoListenerLimit(abort.signal)).toBe(true);
+  });
+
+  it('can poll for a leader less often, and gives up after the same time', async () => {
+    make();
+    answers = Array.from({ length: 100 }, () => errors.noLeader);
+    expect(await failure(read({ [leaderlessPauseMs]: 500 }))).toMatchObject({ reason: 'noLeader' });
+    expect(asked).toHaveLength(6);
+    expect(asked.at(-1)!.at - asked[0]!.at).toBeGreaterThan(2000);
+  });
+
+  it('allows many streams to share a signal', async () => {
+    const { signal } = new AbortController();
+    await make().stream(Watch.watch, { signal });
+    expect(hasNoListenerLimit(signal)).toBe(true);
   });
 
   it('can be aborted during the pause between retries', async () => {
