@@ -24,6 +24,8 @@ const membersMax = 64;
  */
 const leasesEveryMs = 10_000;
 const leasesMax = 100_000;
+/** How long a member that refuses connections is dialled again, ms. The next sample tries it anyway. */
+const reachTimeoutMs = 50;
 
 interface MemberReading {
   readonly member: Member;
@@ -148,7 +150,13 @@ export class ClusterLoadSampler {
     let client = this.#clients.get(endpoint);
     if (client === undefined) {
       const { client: options, probeTimeoutMs } = this.#probeOptions;
-      client = new Client({ ...options, endpoints: [endpoint], connectTimeoutMs: probeTimeoutMs, failFast: true });
+      client = new Client({
+        ...options,
+        endpoints: [endpoint],
+        connectTimeoutMs: probeTimeoutMs,
+        failFast: true,
+        reachTimeoutMs,
+      });
       this.#clients.set(endpoint, client);
     }
     return client;
