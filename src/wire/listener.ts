@@ -16,7 +16,7 @@ import {
 } from 'node:tls';
 import { stripCurrentTime } from '../base/certificate-chain.ts';
 import { type Log, silentLog } from '../base/log.ts';
-import { RepeatLimiter } from '../base/repeat-limiter.ts';
+import { RepeatLimiter } from './repeat-limiter.ts';
 import { readPeerCertificate } from '../host/platform/peer-certificate.ts';
 import type { CallPeerInfo } from './call.ts';
 import { Http1Binding } from './http1.ts';

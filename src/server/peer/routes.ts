@@ -14,7 +14,7 @@ import { LeaseInternalRequest, LeaseInternalResponse } from '../../api/gen/lease
 import { bareErrorText, errors, type Status } from '../../api/status.ts';
 import { utf8Text } from '../../base/bytes.ts';
 import type { Clock } from '../../base/clock.ts';
-import { RepeatLimiter } from '../../base/repeat-limiter.ts';
+import { RepeatLimiter } from '../../wire/repeat-limiter.ts';
 import type { Disk, DiskThread } from '../../base/disk.ts';
 import { formatDuration } from '../../base/duration.ts';
 import { failpoint } from '../../base/failpoint.ts';

@@ -26,7 +26,7 @@ export interface PermissionCheck {
 
 type Waiter = (check: PermissionCheck) => void;
 
-/** Who waits for the checks of one identity and key range. */
+/** The waiters for the checks of one identity and key range. */
 interface RangeWaiters {
   running: Set<Waiter>;
   /** Those that arrived during the running check. Its revision may be older than one that they have already seen. */

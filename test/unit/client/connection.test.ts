@@ -264,7 +264,9 @@ describe('FailoverConnection.call', () => {
   it('can poll for a leader less often, and gives up after the same time', async () => {
     make();
     answers = Array.from({ length: 100 }, () => errors.noLeader);
-    expect(await failure(read({ [leaderlessPauseMs]: 500 }))).toMatchObject({ reason: 'noLeader' });
+    const call = failure(read({ [leaderlessPauseMs]: 500 }));
+    await vi.advanceTimersByTimeAsync(3000);
+    expect(await call).toMatchObject({ reason: 'noLeader' });
     expect(asked).toHaveLength(6);
     expect(asked.at(-1)!.at - asked[0]!.at).toBeGreaterThan(2000);
   });

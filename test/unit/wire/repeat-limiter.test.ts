@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { RepeatLimiter } from '../../../src/base/repeat-limiter.ts';
+import { RepeatLimiter } from '../../../src/wire/repeat-limiter.ts';
 
 it('RepeatLimiter passes a key every ten seconds, with the number of omitted repeats', () => {
   const limiter = new RepeatLimiter();
