@@ -29,7 +29,7 @@ type Waiter = (check: PermissionCheck) => void;
 /** The waiters for the checks of one identity and key range. */
 interface RangeWaiters {
   running: Set<Waiter>;
-  /** Those that arrived during the running check. Its revision may be older than one that they have already seen. */
+  /** Waiters that arrived during the running check, whose revision may be older than one that they have seen. */
   next: Set<Waiter>;
   abandoned: AbortController;
 }
