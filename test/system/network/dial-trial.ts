@@ -95,7 +95,6 @@ export class DialTrial {
   readonly outcome: DialOutcome = { recoveredMs: {}, strayed: [], problems: [] };
   readonly #programs: DialPrograms;
   readonly #processes: Record<string, ChildProcess> = {};
-  #endpoints: string[] = [];
   #struckMs = 0;
 
   constructor(network: TestNetwork, programs: DialPrograms) {
@@ -110,7 +109,7 @@ export class DialTrial {
   async start(hosts = ['m4.test']): Promise<void> {
     const { network, own, other } = this;
     await Promise.all([own, other].map(startAlone));
-    const endpoints = (this.#endpoints = hosts.map((host) => `${network.scheme}://${host}:${doorPort}`));
+    const endpoints = hosts.map((host) => `${network.scheme}://${host}:${doorPort}`);
     const { tool, node, library } = network.programs;
     const tls = network.caFile && { caFile: network.caFile };
     const serve = (port: number): string[] => ['start', `--endpoints=${endpoints}`, `--listen-addr=127.0.0.1:${port}`];
@@ -130,6 +129,8 @@ export class DialTrial {
         proxy: { transport: 'builtin', endpoints: `127.0.0.1:${proxyPort}` },
       }),
     );
+    // It waits for its value, so that the time of its start does not count.
+    this.#spawn('command', network.commandLine(['put', 'command', '--command-timeout=2m'], endpoints.join()));
     const hasWritten = async (): Promise<boolean> => {
       const keys = await this.#listKeys(own);
       return [judge, ...clients].every((key) => key === 'command' || keys.includes(key));
@@ -138,7 +139,7 @@ export class DialTrial {
   }
 
   /**
-   * Cuts all connections and starts the command. `heal` runs after `ms`. Resolves when the clients have recovered, or
+   * Cuts all connections and lets the command write. `heal` runs after `ms`. Resolves when the clients have recovered, or
    * have had their time.
    */
   async strike(ms = 0, heal = (): unknown => undefined): Promise<void> {
@@ -147,8 +148,7 @@ export class DialTrial {
     // A write that was sent before the cut must not count as a recovery.
     await sleep(100);
     await this.own.call('kv/deleterange', everything, recoveryMs);
-    const put = ['put', 'command', '', `--command-timeout=${ms + recoveryMs}ms`];
-    this.#spawn('command', this.network.commandLine(put, this.#endpoints.join()));
+    this.#processes['command'].stdin.end('value');
     const healed = sleep(ms).then(heal);
     void this.#noteRecoveries();
     await this.#waitForRecovery(clients, ms + recoveryMs);

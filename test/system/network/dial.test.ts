@@ -3,7 +3,7 @@
 // TSETCD_FULL=1 runs every row on Node 20, the shipped Node and the compiled executable, and prints the times.
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
-import { beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it, vi } from 'vitest';
 import { referenceProgram, scratch } from '../../support/member.ts';
 import { dialAccidents } from './dial-table.ts';
 import { clients, judge } from './dial-trial.ts';
@@ -14,10 +14,15 @@ const hasTools = ['nft', 'haproxy'].every((tool) => spawnSync(tool, ['-v']).stat
 /** How much later than etcd's client ours may recover, ms. The short form shares its machine with other tests. */
 const marginMs = isFull ? 2000 : 15_000;
 
+// The rows mostly wait.
+vi.setConfig({ maxConcurrency: isFull ? 6 : 3 });
+
 const sample = [
   ['a dropped SYN that stays dropped', 'http'],
   ['HAProxy with a frozen member', 'https'],
   ['a handshake of 3 s', 'http'],
+  ['rotating answers, and a lost query', 'http'],
+  ['a silent search domain, and another cluster in the next one', 'http'],
   ['another cluster at the former address, and failing name servers', 'http'],
 ];
 const allRows = Object.entries(dialAccidents).flatMap(([row, { hasTlsForm }]) =>

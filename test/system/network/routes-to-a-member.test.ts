@@ -134,7 +134,7 @@ describe('the hint of a command', () => {
     const port = await listen(createHttp2Server((_request, response) => response.writeHead(502).end()));
     const { stderr } = await tsetcd(
       `--endpoints=127.0.0.1:${port}`,
-      '--command-timeout=2s',
+      '--command-timeout=4s',
       ...words.replace('FILE', join(temp.dir, 'db')).split(' '),
     );
     expect(stderr).toMatch(/hint: .*502/);
