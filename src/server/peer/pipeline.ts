@@ -48,6 +48,8 @@ export class PeerPostPipeline {
   #queuedBytes = 0;
   readonly #posts = new Set<{ cancel(): void }>();
   #stopped = false;
+  /** The peer's last refusal, so that it is not logged for every heartbeat. */
+  #loggedRefusal: string | undefined;
 
   constructor(options: PeerPostPipelineOptions) {
     this.#options = options;
@@ -94,6 +96,7 @@ export class PeerPostPipeline {
         this.#posts.delete(post);
         if (this.#stopped) return;
         if (answer?.status === 204) {
+          this.#loggedRefusal = undefined;
           onUp();
           onSent(bytes.length);
         } else {
@@ -102,7 +105,8 @@ export class PeerPostPipeline {
           // does not mean that this member was removed.
           if (answer?.status === 403 && reason.includes('removed member')) {
             if (isOwn) onRemoved();
-          } else if (answer?.status === 412) {
+          } else if (answer?.status === 412 && reason !== this.#loggedRefusal) {
+            this.#loggedRefusal = reason;
             log.warn('request sent was ignored by remote peer', {
               'local-member-id': own.memberId,
               'remote-peer-id': peer,
