@@ -1,5 +1,5 @@
 /** Members with the probe preloaded, whose certificates a test can exchange. */
-import { copyFileSync, readFileSync } from 'node:fs';
+import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type CertKeyPair, TestCA } from '../../support/certificates.ts';
 import { freePorts, httpGet, program, scratch } from '../../support/member.ts';
@@ -16,7 +16,7 @@ export interface Certificates {
 /** The CA is padded, so that a copy that leaks with each handshake shows in `RssAnon`. */
 export function issueCertificates(): Certificates {
   const { dir } = scratch();
-  const padding = `nsComment=${'0'.repeat(30_000)}`;
+  const padding = `nsComment=${'0'.repeat(80_000)}`;
   const ca = new TestCA(join(dir, 'ca'), 'padded', new TestCA(join(dir, 'root')), [padding]);
   const san = 'IP:127.0.0.1';
   const certificates = {
@@ -58,7 +58,8 @@ export class Member {
   }
 
   useCertificate({ cert, key }: CertKeyPair): void {
-    copyFileSync(cert, join(this.#settings.dir, `${this.name}.crt`));
+    const chain = [cert, this.#settings.certificates.ca].map((path) => readFileSync(path));
+    writeFileSync(join(this.#settings.dir, `${this.name}.crt`), Buffer.concat(chain));
     copyFileSync(key, join(this.#settings.dir, `${this.name}.key`));
   }
 

@@ -119,7 +119,9 @@ describe.runIf(canProbe).each(isFull ? ['20', shippedNode] : ['20'])('on Node %s
               isLearner: true,
             });
           }
-          await fault.begin(faulty, (...flags) => faulty.start([healthy, faulty], flags), certificates);
+          // A new member refuses to bootstrap with a cluster that is waiting for it.
+          const cluster = role === 'leader' ? [faulty] : [healthy, faulty];
+          await fault.begin(faulty, (...flags) => faulty.start(cluster, flags), certificates);
           await until('the fault', () => healthy.subject.log.includes(fault.logged), 120_000, 250);
           return [healthy.subject, faulty.subject].filter(Boolean);
         }),

@@ -5,7 +5,7 @@ import type { Sample, Subject } from './subject.ts';
 const intervalsMax = 7;
 
 /** Allowed growth per interval. `objects` applies to each constructor. */
-const growthMax = { objects: 15, heapBytes: 500_000, rssAnonBytes: 3_000_000, descriptors: 0 };
+const growthMax = { objects: 15, heapBytes: 500_000, rssAnonBytes: 1_500_000, descriptors: 0 };
 /** A bystander also keeps what its clients write. */
 const storedObjectsMax = 100;
 

@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
-import { closeSync, openSync, readFileSync, statSync } from 'node:fs';
+import { closeSync, openSync, readFileSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -33,6 +33,8 @@ export interface SubjectOptions {
 /** Small heaps and arenas, which return freed memory at once, keep `RssAnon` steady. */
 const nodeFlags = ['--expose-gc', '--max-semi-space-size=1', '--require', join(import.meta.dirname, 'probe.cjs')];
 const mallocSettings = { MALLOC_ARENA_MAX: '1', MALLOC_TRIM_THRESHOLD_: '131072' };
+/** Lines that tell of the machine's load, and not of the fault. */
+const reportsSlowness = /took too long|"msg":"(trace|request stats)"/;
 
 export class Subject {
   readonly name: string;
@@ -82,6 +84,7 @@ export class Subject {
     if (!this.#control.writable) return undefined;
     this.#control.write(`${ms}\n`);
     const { value } = await this.#responses.next().catch(() => ({ value: undefined }));
-    return value && { ...JSON.parse(value), logBytes: statSync(this.#logFile).size };
+    const lines = this.log.split('\n').filter((line) => !reportsSlowness.test(line));
+    return value && { ...JSON.parse(value), logBytes: Buffer.byteLength(lines.join('\n')) };
   }
 }
