@@ -81,6 +81,7 @@ export const programs: Readonly<Record<string, Program>> = {
       ...flags.filter((flag) => /^--(cacert|cert|key)=/.test(flag)),
     ],
     isReady: prints('started gRPC proxy'),
+    ratesMax: { dials: 30 },
     visit: ({ listen }) => visit(listen.proxy),
   },
   gateway: {
@@ -92,6 +93,7 @@ export const programs: Readonly<Record<string, Program>> = {
       `--endpoints=${options.endpoints.join()}`,
     ],
     isReady: prints('ready to proxy'),
+    ratesMax: { dials: 30 },
     visit: ({ listen }) => visit(listen.gateway),
   },
   'backup run --continuous': backup('continuous', '--continuous'),
@@ -105,7 +107,12 @@ export const programs: Readonly<Record<string, Program>> = {
   },
   exec: { words: command('exec', 'settings/', '--restart', ...child), isReady: prints('started') },
   // Its output is the screen.
-  top: { words: command('top'), isReady: prints('leader'), needsTerminal: true, ratesMax: { logBytes: 2000 } },
+  top: {
+    words: command('top'),
+    isReady: prints('leader'),
+    needsTerminal: true,
+    ratesMax: { dials: 12, logBytes: 2000 },
+  },
   watch: { words: command('watch', 'settings/a', '--rev=1'), isReady: prints('PUT') },
   'lock, holding': { words: command('lock', 'free', '--ttl=3600', ...child), isReady: prints('started') },
   'lock, waiting': { words: command('lock', 'taken', '--ttl=3600'), isReady: hasKeys('taken/', 2) },
