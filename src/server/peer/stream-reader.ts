@@ -3,6 +3,7 @@
  * connects again.
  */
 import type { ClientRequest, IncomingMessage } from 'node:http';
+import { stripCurrentTime } from '../../base/certificate-chain.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
 import type { MemberId, Message } from '../../raft/types.ts';
@@ -26,6 +27,8 @@ const silentMaxMs = 60_000;
 const checksPerTimeout = 20;
 /** Maximum number of bytes read from the body of an error response. */
 const refusalBytesMax = 1024;
+/** Maximum number of errors that are remembered as logged. */
+const loggedErrorsMax = 16;
 
 export interface PeerStreamReaderOptions {
   readonly kind: PeerStreamKind;
@@ -57,8 +60,8 @@ export class PeerStreamReader {
   #dialledMs = -Infinity;
   #redialMs = redialMs;
   #stopped = false;
-  /** The last logged error, so that a peer that is down is logged only once. */
-  #logged = '';
+  /** The errors since the stream was last open, so that each is logged only once, even if they alternate. */
+  readonly #logged = new Set<string>();
 
   /** Whether the stream is connected and its read timeout has not expired. */
   isOpen = false;
@@ -199,7 +202,7 @@ export class PeerStreamReader {
 
   #connected(): void {
     const { log, kind, own, peer, onUp } = this.#options;
-    this.#logged = '';
+    this.#logged.clear();
     this.isOpen = true;
     onUp();
     log.info('established TCP streaming connection with remote peer', {
@@ -213,8 +216,10 @@ export class PeerStreamReader {
     const { log, kind, own, peer, onDown } = this.#options;
     this.isOpen = false;
     onDown(what, error);
-    if (this.#logged === error) return;
-    this.#logged = error;
+    const key = stripCurrentTime(error);
+    if (this.#logged.has(key)) return;
+    if (this.#logged.size >= loggedErrorsMax) this.#logged.clear();
+    this.#logged.add(key);
     log.warn('lost TCP streaming connection with remote peer', {
       'stream-reader-type': peerStreamLogNames[kind],
       'local-member-id': own.memberId,
@@ -241,7 +246,7 @@ export class PeerStreamReader {
         onRemoved();
         done('the member has been permanently removed from the cluster');
       } else if (status === 412) {
-        if (this.#logged !== reason) {
+        if (!this.#logged.has(reason)) {
           log.warn('request sent was ignored by remote peer', {
             'local-member-id': own.memberId,
             'remote-peer-id': peer,
