@@ -332,9 +332,9 @@ export function opensslErrorToGoText(code: unknown, certificate: X509Certificate
 }
 
 /** A peer's certificate and the chain sent with it, which Node links through `issuerCertificate`. */
-export function peerCertificateChain(certificate: X509Certificate): X509Certificate[] {
+export function peerCertificateChain(certificate: X509Certificate, countMax = 2 * depthMax): X509Certificate[] {
   const all: X509Certificate[] = [];
-  for (let at = certificate.issuerCertificate; at !== undefined && all.length < 2 * depthMax; at = at.issuerCertificate)
+  for (let at = certificate.issuerCertificate; at !== undefined && all.length < countMax; at = at.issuerCertificate)
     all.push(at);
   return all;
 }

@@ -11,10 +11,15 @@ import { leaksPeerCertificates } from './runtime.ts';
  * the peer has not sent.
  */
 export function readPeerCertificate(socket: TLSSocket): X509Certificate | undefined {
-  // oxlint-disable-next-line no-restricted-properties
-  if (!leaksPeerCertificates) return socket.getPeerX509Certificate();
+  if (!leaksPeerCertificates) return readSentCertificates(socket);
   const raw = socket.getPeerCertificate()?.raw;
   return raw === undefined ? undefined : linkCertificate(raw, () => socket.getPeerCertificate(true));
+}
+
+/** The peer's certificate, linked to exactly those that it has sent. With `leaksPeerCertificates`, this leaks them. */
+export function readSentCertificates(socket: TLSSocket): X509Certificate | undefined {
+  // oxlint-disable-next-line no-restricted-properties
+  return socket.getPeerX509Certificate();
 }
 
 /** Parses an issuer only on demand, because most handshakes need none. */

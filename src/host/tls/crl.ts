@@ -39,26 +39,13 @@ export function parseRevokedSerials(file: Uint8Array): ReadonlySet<string> {
   return revoked;
 }
 
-/** Identifies the issuer of the first list, for `isRevoked`. */
-export function parseFirstIssuer(file: Uint8Array): string {
-  return digestIssuer(splitLists(asBuffer(file))[0] ?? Buffer.alloc(0));
-}
-
-/** @param firstIssuer  if given, the first list too revokes only the certificates of its issuer */
-export function isRevoked(
-  revoked: ReadonlySet<string>,
-  { serialNumber, raw }: X509Certificate,
-  firstIssuer?: string,
-): boolean {
+export function isRevoked(revoked: ReadonlySet<string>, { serialNumber, raw }: X509Certificate): boolean {
   const serial = normalizeCertSerial(serialNumber);
-  if (revoked.has(serial) && (firstIssuer === undefined || firstIssuer === digestIssuer(raw))) return true;
-  return revoked.has(`${serial} ${someIssuer}`) && revoked.has(`${serial} ${digestIssuer(raw)}`);
-}
-
-/** In a certificate and in a list, the issuer is the second sequence of the body. */
-function digestIssuer(der: Buffer): string {
-  const [body] = childrenOrNone(der, parseDerValue(der, 0, der.length));
-  return digestName(der, childrenOrNone(der, body).filter(({ tag }) => tag === sequence)[1]);
+  if (revoked.has(serial)) return true;
+  if (!revoked.has(`${serial} ${someIssuer}`)) return false;
+  const [body] = childrenOrNone(raw, parseDerValue(raw, 0, raw.length));
+  const [, issuer] = childrenOrNone(raw, body).filter(({ tag }) => tag === sequence);
+  return revoked.has(`${serial} ${digestName(raw, issuer)}`);
 }
 
 /** Identifies a name regardless of string types, case and spacing (RFC 5280, section 7.1). */

@@ -19,8 +19,9 @@ import {
   type TLSSocket,
 } from 'node:tls';
 import type { Log } from '../../base/log.ts';
-import { readPeerCertificate } from '../platform/peer-certificate.ts';
+import { readPeerCertificate, readSentCertificates } from '../platform/peer-certificate.ts';
 import {
+  isSignerOf,
   parseSubjectAltNames,
   opensslErrorToGoText,
   shouldReverifyByGoRules,
@@ -42,7 +43,7 @@ import { keyUsageLimitText, type LoadedCertificate, type TlsInfo } from '../../b
 import { hostsFilePath } from '../platform/paths.ts';
 import { leaksPeerCertificates, resolverCachesAnswers } from '../platform/runtime.ts';
 import { TlsFilesError } from './tls-files-error.ts';
-import { crlBytesMax, isRevoked, normalizeCertSerial, parseFirstIssuer, parseRevokedSerials } from './crl.ts';
+import { crlBytesMax, isRevoked, normalizeCertSerial, parseRevokedSerials } from './crl.ts';
 import { parsePemCertificates } from '../../base/text/pem-certificates.ts';
 import { checkCipherSuites } from './cipher-suites.ts';
 import { findWeakSignature, hasUnsupportedKeyUsage, checkMemberIdentity } from '../platform/certificate-rules.ts';
@@ -101,7 +102,6 @@ export class TlsFiles {
   /** The last logged error, so that it is not repeated at each handshake. */
   #failure = '';
   #crlStamp = '';
-  #crlIssuer = '';
   #revoked: ReadonlySet<string> = new Set();
 
   /** Reads the files. @throws TlsFilesError with etcd's message */
@@ -184,7 +184,7 @@ export class TlsFiles {
       if (wrong !== undefined) return `tls: failed to verify certificate: ${wrong}`;
     }
     if (certificate !== undefined && !this.#hasAllowedName(common, certificate)) return notAllowed;
-    return this.#revocation(certificate);
+    return this.#revocation(socket, certificate);
   }
 
   /** The certificates, with their chains, and the CAs that the next connection would use. */
@@ -277,7 +277,7 @@ export class TlsFiles {
     if (wrong !== undefined) return `tls: failed to verify certificate: ${wrong}`;
     const common = this.#options.allowedCommonNames.length > 0 ? readCommonName(socket) : '';
     if (!this.#hasAllowedName(common, certificate)) return notAllowed;
-    const revoked = this.#revocation(certificate);
+    const revoked = this.#revocation(socket, certificate);
     if (revoked !== undefined || sanLookup === undefined) return revoked;
     return sanMismatch(certificate, socket.remoteAddress, sanLookup);
   }
@@ -304,35 +304,34 @@ export class TlsFiles {
     return allowedHostnames.length === 0 || allowedHostnames.some((n) => isCertValidForHost(certificate, parseHost(n)));
   }
 
-  #revocation(certificate: X509Certificate | undefined): string | undefined {
+  #revocation(socket: TLSSocket, certificate: X509Certificate | undefined): string | undefined {
     const { crlFile } = this.#options;
     if (crlFile === '' || certificate === undefined) return undefined;
     try {
       const stamp = statFingerprint([crlFile]);
       if (stamp === '' || stamp !== this.#crlStamp) {
         this.#crlStamp = '';
-        const lists = readFile(crlFile, crlBytesMax);
-        this.#revoked = parseRevokedSerials(lists);
-        this.#crlIssuer = parseFirstIssuer(lists);
+        this.#revoked = parseRevokedSerials(readFile(crlFile, crlBytesMax));
         this.#crlStamp = stamp;
       }
     } catch (error) {
       return (error as Error).message;
     }
-    let at: X509Certificate | undefined = certificate;
-    for (let i = 0; at !== undefined && i < chainMax; i++, at = at.issuerCertificate) {
-      const serial = normalizeCertSerial(at.serialNumber);
-      if (i === 0 ? isRevoked(this.#revoked, at) : this.#isIssuerRevoked(at))
-        return `transport: certificate serial ${BigInt(`0x${serial}`)} revoked`;
-    }
-    return undefined;
+    const isListed = (one: X509Certificate): boolean => isRevoked(this.#revoked, one);
+    const listed = isListed(certificate) ? certificate : this.#findListedIssuer(socket, certificate, isListed);
+    return listed && `transport: certificate serial ${BigInt(`0x${normalizeCertSerial(listed.serialNumber)}`)} revoked`;
   }
 
-  /** A trusted CA that the peer may not have sent is not revoked by sharing its serial number with a revoked leaf. */
-  #isIssuerRevoked(ca: X509Certificate): boolean {
-    if (!isRevoked(this.#revoked, ca)) return false;
-    if (!leaksPeerCertificates || !this.#current().trusted.all.some(({ raw }) => raw.equals(ca.raw))) return true;
-    return ca.subject !== ca.issuer && isRevoked(this.#revoked, ca, this.#crlIssuer);
+  /** As in etcd, exactly the certificates that the peer has sent count. Reading those may leak, so it comes last. */
+  #findListedIssuer(
+    socket: TLSSocket,
+    leaf: X509Certificate,
+    isListed: (issuer: X509Certificate) => boolean,
+  ): X509Certificate | undefined {
+    const listed = peerCertificateChain(leaf, chainMax).find(isListed);
+    if (!leaksPeerCertificates) return listed;
+    if (listed === undefined && this.#current().trusted.all.some((ca) => isSignerOf(ca, leaf))) return undefined;
+    return peerCertificateChain(readSentCertificates(socket) ?? leaf, chainMax).find(isListed);
   }
 }
 

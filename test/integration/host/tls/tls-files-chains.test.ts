@@ -67,6 +67,16 @@ it('rejects a client whose sent intermediate CA is revoked, even if that CA is t
     expect(await verifyClient(client, { sent: [middle.ca], trusted, crlFile })).toMatch(/serial \d+ revoked/);
 });
 
+it('rejects a client whose revoked intermediate CA is sent out of order', async () => {
+  const upper = new TestCA(`${temp.dir}/revoked-upper`, 'upper', root);
+  const lower = new TestCA(`${temp.dir}/below-revoked`, 'lower', upper);
+  const client = lower.issue('client');
+  const sent = [upper.ca, lower.ca];
+  expect(await verifyClient(client, { sent, crlFile: root.revoke(root.issue('other')).pem })).toBeUndefined();
+  const crlFile = root.revoke({ cert: upper.ca, key: '' }).pem;
+  expect(await verifyClient(client, { sent, crlFile })).toMatch(/serial \d+ revoked/);
+});
+
 it.each(['root', 'intermediate'])(
   'accepts clients of a trusted %s CA with the serial of a revoked leaf',
   async (kind) => {
