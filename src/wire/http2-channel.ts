@@ -345,7 +345,8 @@ class Http2Channel implements Channel {
       socket.once('secureConnect', () => {
         const problem = tls?.insecureSkipVerify === true ? undefined : mine.findCertificateProblem(socket, name);
         if (problem === undefined) resolve(socket);
-        else reject(new Error(problem));
+        // Keep the problem, since another address may stay silent for longer than the caller waits.
+        else reject((this.#lastConnectError = new Error(problem)));
       });
     });
   }

@@ -2,8 +2,6 @@
 
 /** How long an attempt may take up to the server's first SETTINGS, ms, as in grpc-go. */
 const attemptMsMin = 20_000;
-/** The least age at which an attempt counts as stalled, ms. */
-const stalledMsMin = 2000;
 /** The head start of an attempt over the one at the next address, ms (RFC 8305 §5). */
 const headStartMs = 250;
 /** The pause between two lookups of a name, ms. */
@@ -67,6 +65,6 @@ export function needsAttempt(
   { nowMs, attempts }: Pick<RaceFacts<AttemptFacts>, 'nowMs' | 'attempts'>,
   { connectTimeoutMs }: RaceSettings,
 ): boolean {
-  const stalledMs = Math.min(Math.max(stalledMsMin, connectTimeoutMs), attemptMsMin);
+  const stalledMs = Math.min(connectTimeoutMs, attemptMsMin);
   return attempts.every((attempt) => attempt.address !== address || nowMs - attempt.beganMs >= stalledMs);
 }

@@ -17,7 +17,7 @@ const directIntervalMs = 2000;
 const pending = new Map<string, PendingLookup>();
 
 /** Whether the error of a lookup says that the name has no address, rather than that nobody could tell. */
-export const isMissingName = (error: unknown): boolean =>
+const isMissingName = (error: unknown): boolean =>
   ['ENOTFOUND', 'ENODATA'].includes((error as NodeJS.ErrnoException).code ?? '');
 
 /**

@@ -6,13 +6,12 @@ import type { Socket } from 'node:net';
 import type { Timer } from '../../base/clock.ts';
 import { lookupIntervalMs } from './decide.ts';
 import type { DialClock } from './dial-clock.ts';
-import { isMissingName } from './host-lookup.ts';
 
 /**
- * Silence counts as an outage after this time, ms. It is long enough for slow name servers, and short enough to keep a
- * lock of 10 s that is renewed after a third of its TTL.
+ * Silence counts as an outage after this time, ms. It is long enough to repeat a lost query, and short enough to keep a
+ * session of 5 s that is renewed after a third of its TTL.
  */
-const silenceMsMax = 4000;
+const silenceMsMax = 1500;
 /** Even during an outage, each lookup gets this long to end it, ms. */
 const lookupMsMin = 250;
 /**
@@ -40,21 +39,19 @@ export class OutageLookup {
     this.#clock = clock;
   }
 
-  /** @throws the error of the lookup, if the name does not exist or has never had an answer */
+  /** @throws the error of the lookup, if the name has never had an answer */
   find(): Promise<Addresses> {
-    if (this.#hasOutageJustEnded && this.#previous.length > 0) return Promise.resolve(this.#previous);
+    if (this.#hasOutageJustEnded) return Promise.resolve(this.#previous);
     const answer = this.#ask();
     if (this.#previous.length === 0) return answer;
     const silentMs = this.#clock.mono() - (this.#unansweredSinceMs ?? 0);
-    return new Promise((resolve, reject) => {
+    return new Promise((resolve) => {
       const fallBack = (): void => {
         this.#isOutage = true;
         resolve(this.#previous);
       };
       const timer = this.#clock.after(Math.max(lookupMsMin, silenceMsMax - silentMs), fallBack);
-      void answer
-        .finally(() => timer.cancel())
-        .then(resolve, (error: Error) => (isMissingName(error) ? reject(error) : fallBack()));
+      void answer.finally(() => timer.cancel()).then(resolve, fallBack);
     });
   }
 
@@ -78,8 +75,7 @@ export class OutageLookup {
       .then(
         (addresses) => this.#accept(addresses),
         (error: unknown) => {
-          if (isMissingName(error)) this.#accept([]);
-          else this.#scheduleRetry();
+          this.#scheduleRetry();
           throw error;
         },
       );

@@ -134,7 +134,10 @@ describe('connectHttp2 with an unreachable server', () => {
     expect(listener.closed).toBe(0);
     vi.advanceTimersByTime(1);
     await until(() => listener.closed === 1);
-    expect([listener.acceptedAtMs, vi.getTimerCount()]).toEqual([[0], 0]);
+    // The second attempt began when the first had stalled, as the caller left.
+    vi.advanceTimersByTime(1000);
+    await until(() => listener.closed === 2);
+    expect([listener.acceptedAtMs, vi.getTimerCount()]).toEqual([[0, 1000], 0]);
   });
 
   it("reports the earlier connection error rather than the last attempt's timeout", async () => {

@@ -163,13 +163,10 @@ export const dialAccidents: Record<string, DialRow> = {
     },
   },
 
+  'answers that take 1 s, and another cluster at the former address': createSlowAnswerRow(1000),
   'answers that take 3 s, and another cluster at the former address': {
-    async run(trial) {
-      await trial.start();
-      changeDns(trial, { delayMs: 3000 });
-      swap(trial);
-      await trial.strike();
-    },
+    ...createSlowAnswerRow(3000),
+    hasDnsOutage: true,
   },
 
   'rotating answers, and a lost query': {
@@ -210,3 +207,14 @@ export const dialAccidents: Record<string, DialRow> = {
   'another cluster at the former address, and failing name servers': createSwapRow(failing, 3000),
   'another cluster at the former address, and silent name servers': createSwapRow(silent, 6000),
 };
+
+function createSlowAnswerRow(delayMs: number): DialRow {
+  return {
+    async run(trial) {
+      await trial.start();
+      changeDns(trial, { delayMs });
+      swap(trial);
+      await trial.strike();
+    },
+  };
+}

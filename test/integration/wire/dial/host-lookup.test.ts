@@ -116,7 +116,7 @@ describe.each(['grpc-js', 'builtin'] as const)('the %s transport', (transport) =
   it.each([
     ['EAI_AGAIN', reconnects],
     [undefined, reconnects],
-    ['ENOTFOUND', false],
+    ['ENOTFOUND', reconnects],
   ])('if the lookup gives %s, reconnects: %s', { timeout: 30_000 }, async (failure, expected) => {
     const { client, sockets, disconnect } = await connectOnce();
     answer = failure;
@@ -130,7 +130,7 @@ describe.each(['grpc-js', 'builtin'] as const)('the %s transport', (transport) =
     const moved = await serve('127.0.0.2', port);
     answer = undefined;
     disconnect();
-    setTimeout(answerWith, 1300, '127.0.0.2');
+    setTimeout(answerWith, 700, '127.0.0.2');
     await client.get('k');
     expect({ former: sockets.length, moved: moved.sockets.length }).toEqual({ former: 1, moved: 1 });
   });

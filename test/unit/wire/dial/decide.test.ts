@@ -34,7 +34,7 @@ describe('decideRaceStep', () => {
 
 describe('needsAttempt', () => {
   it.each([
-    [100, 2000],
+    [100, 100],
     [5000, 5000],
     [60_000, 20_000],
   ])('with a connect timeout of %i ms, repeats an address after %i ms', (connectTimeoutMs, stalledMs) => {

@@ -38,10 +38,10 @@ async function createLookup() {
 }
 
 describe('OutageLookup', () => {
-  it('waits 4 s for a silent lookup, and only briefly from then on', async () => {
+  it('waits 1.5 s for a silent lookup, and only briefly from then on', async () => {
     const { dialled, dial, pass } = await createLookup();
     dial();
-    await pass(3999);
+    await pass(1499);
     expect(dialled).toEqual([]);
     await pass(1);
     dial();
@@ -52,7 +52,6 @@ describe('OutageLookup', () => {
   it.each([
     ['old', false],
     ['new', true],
-    ['ENOTFOUND', true],
   ])('asks until an outage ends, and after the answer %s has closed its socket: %s', async (first, isClosed) => {
     const { queries, sockets, dial, answer, pass } = await createLookup();
     dial();
@@ -84,13 +83,13 @@ describe('OutageLookup', () => {
     expect(sockets.map(({ destroyed }) => destroyed)).toEqual([true, false]);
   });
 
-  it('forgets the addresses of a name that no longer exists', async () => {
+  it('treats a missing name as an outage, since some systems report one that way', async () => {
     const { dialled, dial, answer } = await createLookup();
     for (const code of ['ENOTFOUND', 'EAI_AGAIN']) {
       dial();
       await answer(code);
     }
-    expect(dialled).toEqual(['ENOTFOUND', 'EAI_AGAIN']);
+    expect(dialled).toEqual(['old', 'old']);
   });
 
   it('stops asking when its socket has closed', async () => {
