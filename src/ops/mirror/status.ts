@@ -55,6 +55,8 @@ export class MirrorStatus {
   sourceSeen(revision: number): void {
     if (revision < this.#sourceRevision) this.#samples = [];
     this.#sourceRevision = revision;
+    // Only the latest sample of a revision is ever used.
+    if (this.#samples.at(-1)?.revision === revision) this.#samples.pop();
     if (this.#samples.push({ revision, atMs: this.#clock.mono() }) > samplesMax) this.#samples.shift();
   }
 
