@@ -11,13 +11,3 @@
   release: '15ac1c8d'
   name: disk-stall lockP99Ms
   ceiling: 12000
-- reason: A corrected result. The test expects a call to wait for a response that only its own stream's window holds.
-  part: tests
-  release: '4f87a2f4'
-  name: 'tests: test/conformance/wire/http2-limits.test.ts > HTTP/2 server connection > does not defer streams or methods with small responses under back-pressure'
-  error: expected 2 to be 1
-- reason: The same correction. Both calls begin before the client cancels one of them.
-  part: tests
-  release: '4f87a2f4'
-  name: 'tests: test/conformance/wire/http2-limits.test.ts > HTTP/2 server connection > starts deferred calls when the client cancels the response that blocked them'
-  error: expected 3 to be 2
