@@ -265,7 +265,14 @@ export class BucketAuthStore implements AuthStore {
   }
 
   restore(): void {
+    const former = new Map(this.#users);
     this.#load();
+    // The snapshot replaces the entries that would have revoked these tokens. Other users' tokens stay, since some
+    // clients never log in again.
+    for (const [name, { password }] of former) {
+      const user = this.#users.get(name);
+      if (user === undefined || !equalBytes(user.password, password)) this.#tokens.invalidateUser(name);
+    }
   }
 
   close(): void {

@@ -210,6 +210,19 @@ describe('auth state', () => {
     expect(member.check({ username: 'u', revision: member.revision }, put('a'))).toBe(errors.permissionDenied);
   });
 
+  it('loses the tokens of users whom a received snapshot deletes or gives a new password', () => {
+    const backend = new ModelBackend();
+    const leader = withUsers(makeStore({ backend }));
+    for (const name of ['deleted', 'changed']) apply(leader, { authUserAdd: { name, password: 'p' } });
+    const invalidateUser = vi.fn();
+    const follower = makeStore({ backend, tokens: { ...noTokens, invalidateUser } });
+    apply(leader, { authUserDelete: { name: 'deleted' } });
+    apply(leader, { authUserChangePassword: { name: 'changed', password: 'new' } });
+    apply(leader, { authUserRevokeRole: { name: 'u', role: 'r' } });
+    follower.restore();
+    expect(invalidateUser.mock.calls.flat().sort()).toEqual(['changed', 'deleted']);
+  });
+
   it('is stored as etcd stores it', () => {
     const backend = new ModelBackend();
     withUsers(makeStore({ backend }));
