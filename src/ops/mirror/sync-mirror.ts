@@ -77,7 +77,7 @@ export class SyncMirror {
       return stored && findMarker(parseRecord(stored));
     });
     this.#deleteLimit = new DeleteLimit(options.deletesMax, options.sumsBatches ?? false);
-    this.#undone = new UndoneWrites(options.log);
+    this.#undone = new UndoneWrites(options.log, options.destination);
     this.#isForced = options.force;
   }
 
@@ -149,7 +149,7 @@ export class SyncMirror {
     // A fail-back replaces what clients wrote to the former primary, and `--force` has its own message.
     const isStandby = !this.#isForced && (plan.copyOf === 'source' || plan.copyOf === 'nothing');
     const isForeign = isStandby ? detectForeignChanges(stored, this.#writer, target.header.revision) : () => false;
-    this.#undone.begin(isForeign, target.header.revision);
+    this.#undone.begin(isForeign, target.header.revision, stored !== undefined);
     const revision = Math.min(previous?.revision ?? 0, header.revision);
     const writer = new DestinationWriter({
       destination,

@@ -71,12 +71,51 @@ describe('make-mirror', { timeout: 60_000 }, () => {
     expect(await sync()).not.toContain('Warning');
     await to.member.client.delete('a/3');
     const revision = await to.put({ 'a/order': 'paid' });
-    expect(await sync()).toMatch(new RegExp(`"a/3", "a/order"\\. .* rollback --to ${revision} .*undone: 2`, 's'));
+    expect(await sync()).toMatch(new RegExp(`"a/3", "a/order"\\. .* rollback a/ --to=${revision} .*undone: 2`, 's'));
     await sync(async (running) => {
       await to.put({ 'a/stray': 'x' });
       await from.put({ 'a/4': 'changed' });
       await expect.poll(() => running.stderr, soon).toMatch(/such as to "a\/stray"\./);
     });
+  });
+
+  it('advises commands that restore all undone writes, and delete nothing', async () => {
+    await from.put({ 'a/setting': 'x', 'a/done': 'x' });
+    const running = from.start(mirror('--sync', '--prefix=a/'));
+    await expect.poll(() => running.stderr, soon).toContain('in sync');
+    for (const [i, key] of ['a/orders/1', 'a/orders/2', 'a/setting'].entries()) {
+      await to.put({ [key]: 'paid' });
+      await from.put({ 'a/tick': String(i) });
+      await expect.poll(() => running.stderr.match(/were undone/g)?.length, soon).toBe(i + 1);
+      if (i === 1) await from.member.client.delete('a/done');
+      if (i === 1) await expect.poll(() => to.pairs('a/done'), soon).toEqual({});
+    }
+    await to.put(promoted);
+    await running.done;
+    await to.put({ 'a/orders/3': 'paid' });
+    const commands = [...running.stderr.matchAll(/ETCDCTL_ENDPOINTS=(\S+) tsetcd (rollback .*)/g)].reverse();
+    expect(commands.map(([, endpoints]) => endpoints)).toEqual(Array(3).fill(to.member.endpoints.join()));
+    for (const [, , command] of commands) expect(await to.run(command!.split(' '))).toMatchObject({ code: 0 });
+    const [, single] = [...running.stderr.matchAll(/`tsetcd (rollback KEY .*?)`/g)].at(-1)!;
+    await to.ok(single!.replace('KEY', 'a/setting').split(' '));
+    expect(await to.pairs('a/')).toEqual({
+      'a/orders/1': 'paid',
+      'a/orders/2': 'paid',
+      'a/orders/3': 'paid',
+      'a/setting': 'paid',
+      'a/tick': '2',
+    });
+  });
+
+  it('does not blame clients for the older keys of a standby that began as a snapshot', async () => {
+    await from.put({ 'a/1': 'x', 'a/2': 'x', 'a/3': 'x', 'a/4': 'new' });
+    const revision = await to.put({ 'a/1': 'x', 'a/2': 'x', 'a/3': 'x', 'a/4': 'old' });
+    const running = from.start(mirror('--sync', '--prefix=a/'));
+    await expect.poll(() => running.stderr, soon).toContain('in sync');
+    running.interrupt();
+    const { stderr } = await running.done;
+    expect(stderr).toMatch(new RegExp(`first copy .* "a/4".* revision ${revision}`));
+    expect(stderr).not.toMatch(/other clients|promote/);
   });
 
   it('mirrors a value above 2 MiB that the destination accepts, and splits a transaction that it does not', async () => {
