@@ -12,7 +12,10 @@ import type { WireLimits } from '../limits.ts';
 export interface BacklogStream {
   readonly sendWindow: number;
   readonly queuedBytes: number;
-  /** The rest of a message that is read from the store while it is sent. A compaction may load all of it at once. */
+  /**
+   * The rest of a message that is read from the store while it is sent, since a compaction may load all of it at once.
+   * Infinity if the size of the response is unknown.
+   */
   readonly promisedBytes: number;
   /** Belongs to `SendBacklog`: the stream's sizes, while it is blocked within the limits. */
   blocked: { readonly queuedBytes: number; readonly promisedBytes: number } | undefined;

@@ -153,6 +153,8 @@ export class Http2Stream implements CallTransport, IncomingBody, ThrottledStream
   #begin(): void {
     const { call } = this.head;
     if (call === undefined) {
+      // Its handler may hold a large response that it has not written yet.
+      this.promisedBytes = Infinity;
       this.exchange = new HttpExchange(this);
       this.connection.host.http(this.exchange, this.exchange);
       this.exchange.start();

@@ -828,6 +828,13 @@ describe('HTTP/2 server connection', () => {
       expect(grpc).toMatchObject({ queuedBytes: 0, blockedBytes: 0 });
     });
 
+    it('counts if it is plain HTTP, whose handler may hold more of it', async () => {
+      open({}, Buffer.concat([Buffer.from([0, 4]), u32(0)]));
+      send(headers(1, END_HEADERS | END_STREAM, grpcFields('/page').slice(0, 4)));
+      await nextTurn();
+      expect(grpc).toMatchObject({ queuedBytes: 'hello'.length, blockedBytes: 0 });
+    });
+
     it('counts again once it waits for the socket', async () => {
       open({ connectionHighWaterBytes: 1_000_000 });
       openConnectionWindow();
