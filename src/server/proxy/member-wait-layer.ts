@@ -15,6 +15,8 @@ const callBytes = 4096;
 
 /** The proxy's own calls have no `patience`, and fail after a few seconds without a member. */
 export interface PatientCallOptions extends CallOptions {
+  /** In place of `signal`: ends the wait for a member, but not a call that has been sent. */
+  readonly waitSignal?: AbortSignal;
   readonly patience?: Pick<Patience, 'unsentMs' | 'refusal'>;
   readonly requestBytes?: number;
 }
@@ -68,7 +70,7 @@ export class MemberWaitLayer extends PassThroughLayer {
 
   /** Resolves with undefined when there is a member, or else with the status that ends the call. */
   async #wait(options: PatientCallOptions, waitMs: number, refusal: Status): Promise<Status | undefined> {
-    const { signal, requestBytes = 0 } = options;
+    const { signal = options.waitSignal, requestBytes = 0 } = options;
     const bytes = callBytes + requestBytes;
     if (signal?.aborted === true) return errors.contextCanceled;
     if (this.#waitingBytes + bytes > waitingBytesMax) return refusal;

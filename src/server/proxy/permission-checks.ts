@@ -88,7 +88,8 @@ export class PermissionChecks {
     const options: PatientCallOptions = {
       metadata: identity.metadata,
       patience: { unsentMs: longWaitMs, refusal: noConnectionStatus },
-      signal,
+      // A member closes a connection on which thousands of calls are cancelled at once, so a sent check finishes.
+      waitSignal: signal,
     };
     // While the members are unreachable, the client waits, as it would without a proxy.
     const isUnreachable = (error: unknown): boolean =>

@@ -228,13 +228,14 @@ describe('watch proxy create request', () => {
     await members.calls.pop()?.respond(header(10));
     const shared = members.calls.pop()!;
     await b.cancel();
-    expect(shared.options.signal?.aborted).toBe(false);
+    expect(shared.options.waitSignal?.aborted).toBe(false);
     await c.cancel();
-    expect(shared.options.signal?.aborted).toBe(true);
+    expect(shared.options.waitSignal?.aborted).toBe(true);
+    expect(shared.options.signal).toBeUndefined();
     const late = client();
     await late.send({ createRequest: { key } });
     await shared.reject(errors.contextCanceled);
-    expect(members.calls[0]?.options.signal?.aborted).toBe(false);
+    expect(members.calls[0]?.options.waitSignal?.aborted).toBe(false);
     await members.calls.pop()?.respond(header(12));
     expect(late.take()).toMatchObject([{ created: true, canceled: false }]);
   });
