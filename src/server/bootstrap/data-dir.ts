@@ -141,7 +141,8 @@ function isLastFileLocked(disk: Disk, dir: string, suffix: string): boolean {
     if (name !== undefined) file = disk.open(`${dir}/${name}`, { write: true });
     return file?.lock() === false;
   } catch (error) {
-    if (!(error instanceof DiskError)) throw error;
+    // Tools that only read also work on systems without file locks.
+    if (!(error instanceof DiskError) && (error as { code?: unknown }).code !== 'ERR_UNSUPPORTED_PLATFORM') throw error;
     return false;
   } finally {
     file?.close();
