@@ -63,6 +63,9 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
   const voters = lines.filter((m) => !m.learner);
   const here = voters.filter((m) => m.takesPart !== false).length;
   const leader = c.health.leader === 0n ? '' : c.health.leader.toString(16);
+  const saveFirstRemedy =
+    voters.some((m) => reportsMissingFiles(m.status)) &&
+    'restart or replace no member until you have saved a snapshot: snapshot save FILE';
   for (const { kind, severe, member, detail = '' } of c.met.length === 0 ? [] : diagnoseClusterHealth(lines, leader)) {
     const id = BigInt(`0x${member ?? '0'}`);
     const name = c.nameOf(id);
@@ -82,14 +85,13 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
             )
           : found(
               `the cluster has no leader: ${voters.filter((m) => m.status !== undefined || m.takesPart !== false).length} of ${voters.length} voters are up, and nothing can be written`,
-              noLeaderRemedy,
+              saveFirstRemedy || noLeaderRemedy,
             );
         break;
       case 'quorum-at-risk':
         yield found(
           `${here} of ${voters.length} voters are up: ${hasMajority(here, voters.length) ? 'if one more fails, writes stop' : 'no quorum, so writes fail'}`,
-          (voters.some((m) => reportsMissingFiles(m.status)) &&
-            'restart or replace no member until you have saved a snapshot: snapshot save FILE') ||
+          saveFirstRemedy ||
             (voters.every((m) => m.takesPart !== false || m.presence === 'unstarted') && unstartedVoterRemedy(c)) ||
             'start the members that are down, or replace them: cluster replace',
         );

@@ -42,7 +42,7 @@ export interface MemberFacade {
   readonly isLeader: boolean;
   readonly isLearner: boolean;
   /** Whether the member's disk is stalled. */
-  readonly stall: Readonly<Pick<StallMonitor, 'state' | 'cause' | 'onChange'>>;
+  readonly stall: Readonly<Pick<StallMonitor, 'state' | 'cause' | 'areFilesMissing' | 'onChange'>>;
   /** The error for a write while the member is stalled. */
   readonly stallRefusal: Status;
   raftStatus(): RaftStatus;

@@ -82,8 +82,8 @@ function authenticate(
   attemptsLeft: number,
   checked: (outcome: LoginOutcome) => void,
 ): void {
-  const { member } = context;
-  member.linearizableRead((error) => {
+  const { member, logsInLocally } = context;
+  const checkPassword = (error?: Status): void => {
     if (error !== undefined) {
       checked('unknown');
       return context.fail(call, error);
@@ -94,7 +94,7 @@ function authenticate(
       checked(refused === errors.authFailed ? 'wrong' : refused === undefined ? 'right' : 'unknown');
       if (prepared === undefined) return call.fail(refused ?? errors.authFailed);
       const { revision } = member.auth;
-      member.propose(prepared, undefined, {
+      const completion = {
         complete(failed: Status | undefined, result: ApplyResult | undefined) {
           const status = failed ?? result?.error;
           if (status !== undefined) context.fail(call, status);
@@ -103,10 +103,14 @@ function authenticate(
             else call.fail(errors.authOldRevision);
           } else if (result !== undefined) call.replyEncoded(context.frame(result));
         },
-      });
+      };
+      if (logsInLocally) completion.complete(undefined, member.auth.apply(prepared as InternalRaftRequest));
+      else member.propose(prepared, undefined, completion);
     };
     member.auth.prepare(request, done, call.peer.address);
-  });
+  };
+  if (logsInLocally) checkPassword();
+  else member.linearizableRead(checkPassword);
 }
 
 /**

@@ -241,7 +241,15 @@ export class ServiceContext {
    */
   #knowsToken(metadata: CallMetadata): boolean {
     const { auth } = this.member;
-    return !auth.enabled || auth.tokenIndex(metadata) <= this.member.appliedIndex;
+    return !auth.enabled || auth.tokenIndex(metadata) <= this.member.appliedIndex || this.logsInLocally;
+  }
+
+  /**
+   * Whether logins bypass raft: the member has lost its files, and no leader is left. It may then hold the last copy of
+   * the data, which nobody could save without a login. Only this member knows such a simple token.
+   */
+  get logsInLocally(): boolean {
+    return this.member.stall.areFilesMissing && this.member.leader === 0n;
   }
 
   #afterCatchUp(call: FailableCall & Pick<UnaryCall, 'cancelled'>, next: () => void): void {

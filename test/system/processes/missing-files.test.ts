@@ -108,6 +108,25 @@ it.concurrent('a leader without its files hands over, counts towards no quorum, 
   await cluster.remove();
 });
 
+it.concurrent('members that have all lost their files accept a login, so that their data can be saved', async () => {
+  const cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd'] });
+  const [member] = cluster.members as [MemberProcess];
+  for (const words of ['put key last', 'user add root:secret', 'user grant-role root root', 'auth enable'])
+    expect(await cli(member, ...words.split(' '))).toMatchObject({ code: 0 });
+
+  for (const { options } of cluster.members) rmSync(options.dataDir, { recursive: true });
+  const hasLeader = async () => (await httpGet(`${member.url}/metrics`)).body.includes('\netcd_server_has_leader 1');
+  await until('the loss of the leader', async () => !(await hasLeader()), 60_000, 250);
+  await until('the missing files', () => member.log.includes('dataFilesMissing'), 30_000, 250);
+
+  const root = '--user=root:secret';
+  expect(await cli(member, root, 'snapshot', 'save', join(scratch().dir, 'saved.db'))).toMatchObject({ code: 0 });
+  expect(await cli(member, root, 'get', 'key', '--consistency=s')).toMatchObject({ code: 0, stdout: 'key\nlast\n' });
+  expect(await cli(member, root, '--command-timeout=1s', 'put', 'key', 'refused')).toMatchObject({ code: 1 });
+  expect((await cli(member, '--user=root:wrong', 'get', 'key', '--consistency=s')).stderr).toContain('invalid user ID');
+  await cluster.remove();
+});
+
 it.concurrent('a second member and a tool with a relative path find a running member', async () => {
   const member = await startSingleMember();
   const { dataDir } = member.options;
