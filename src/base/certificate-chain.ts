@@ -199,6 +199,17 @@ export class TrustedCertificates {
     return [...this.#bySubject.values()].flat().map(({ certificate }) => certificate);
   }
 
+  /** Like `verify`, but reads the certificates that were sent with `leaf` only if they could change the verdict. */
+  verifyPeer(
+    leaf: X509Certificate,
+    how: { readonly usage: CertificateUsage; readonly nowMs: number },
+  ): string | undefined {
+    const alone = this.verify(leaf, [], how);
+    const first = parseChainCertificate(leaf);
+    if (alone === undefined || first === undefined || whyUnusable(first, how) !== undefined) return alone;
+    return this.verify(leaf, peerCertificateChain(leaf), how);
+  }
+
   /**
    * Returns Go's error message for an invalid certificate, or undefined if it is trusted.
    * @param presented  the certificates that the peer sent with it, in any order; may include the leaf itself
@@ -332,9 +343,9 @@ export function opensslErrorToGoText(code: unknown, certificate: X509Certificate
 }
 
 /** A peer's certificate and the chain sent with it, which Node links through `issuerCertificate`. */
-export function peerCertificateChain(certificate: X509Certificate, countMax = 2 * depthMax): X509Certificate[] {
+export function peerCertificateChain(certificate: X509Certificate): X509Certificate[] {
   const all: X509Certificate[] = [];
-  for (let at = certificate.issuerCertificate; at !== undefined && all.length < countMax; at = at.issuerCertificate)
+  for (let at = certificate.issuerCertificate; at !== undefined && all.length < 2 * depthMax; at = at.issuerCertificate)
     all.push(at);
   return all;
 }

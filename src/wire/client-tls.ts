@@ -16,7 +16,6 @@ import {
   opensslErrorToGoText,
   shouldReverifyByGoRules,
   hostnameMismatchText,
-  peerCertificateChain,
   isCertValidForHost,
   TrustedCertificates,
 } from '../base/certificate-chain.ts';
@@ -127,7 +126,7 @@ export class ClientTlsContext {
     if (!isCertValidForHost(certificate, host)) wrong = hostnameMismatchText(certificate, host);
     else if (socket.authorized) wrong = findWeakSignature(certificate, () => this.#pool());
     else if (shouldReverifyByGoRules(socket.authorizationError, this.#pool()))
-      wrong = this.#pool().verify(certificate, peerCertificateChain(certificate), {
+      wrong = this.#pool().verifyPeer(certificate, {
         usage: 'server',
         nowMs: Date.now(),
       });

@@ -1,36 +1,24 @@
-/** Reads the certificate of a TLS connection's other side, without leaking memory. */
+/** Reads the certificate of a TLS connection's other side, and leaks memory only where that cannot be avoided. */
 import { X509Certificate } from 'node:crypto';
-import type { DetailedPeerCertificate, TLSSocket } from 'node:tls';
+import type { TLSSocket } from 'node:tls';
 import { leaksPeerCertificates } from './runtime.ts';
 
 /**
- * The peer's certificate, linked to its chain by `issuerCertificate`; undefined if it has sent none. Follow the links
- * while the socket is open.
+ * The peer's certificate, linked by `issuerCertificate` to the others that it has sent; undefined if it has sent none.
  *
- * With `leaksPeerCertificates`, the chain has only the issuers that Node can link, and may end with trusted CAs that
- * the peer has not sent.
+ * With `leaksPeerCertificates`, following that link leaks them. So follow it only if the verdict depends on them, and
+ * while the socket is open. `getPeerCertificate(true)` is no substitute: it drops sent certificates, adds trusted ones,
+ * and never returns if two trusted CAs have signed each other.
  */
 export function readPeerCertificate(socket: TLSSocket): X509Certificate | undefined {
-  if (!leaksPeerCertificates) return readSentCertificates(socket);
-  const raw = socket.getPeerCertificate()?.raw;
-  return raw === undefined ? undefined : linkCertificate(raw, () => socket.getPeerCertificate(true));
-}
-
-/** The peer's certificate, linked to exactly those that it has sent. With `leaksPeerCertificates`, this leaks them. */
-export function readSentCertificates(socket: TLSSocket): X509Certificate | undefined {
   // oxlint-disable-next-line no-restricted-properties
-  return socket.getPeerX509Certificate();
-}
-
-/** Parses an issuer only on demand, because most handshakes need none. */
-function linkCertificate(raw: Buffer, readDetails: () => DetailedPeerCertificate | null): X509Certificate {
+  const readAll = (): X509Certificate | undefined => socket.getPeerX509Certificate();
+  if (!leaksPeerCertificates) return readAll();
+  const raw = socket.getPeerCertificate()?.raw;
+  if (raw === undefined) return undefined;
+  let all: X509Certificate | undefined;
+  // Node returns the sent certificates only once.
   return Object.defineProperty(new X509Certificate(raw), 'issuerCertificate', {
-    get(): X509Certificate | undefined {
-      const issuer = readDetails()?.issuerCertificate;
-      // Node links a root to itself.
-      return issuer?.raw === undefined || issuer.raw.equals(raw)
-        ? undefined
-        : linkCertificate(issuer.raw, () => issuer);
-    },
+    get: () => (all ??= readAll())?.issuerCertificate,
   });
 }

@@ -19,14 +19,12 @@ import {
   type TLSSocket,
 } from 'node:tls';
 import type { Log } from '../../base/log.ts';
-import { readPeerCertificate, readSentCertificates } from '../platform/peer-certificate.ts';
+import { readPeerCertificate } from '../platform/peer-certificate.ts';
 import {
-  isSignerOf,
   parseSubjectAltNames,
   opensslErrorToGoText,
   shouldReverifyByGoRules,
   hostnameMismatchText,
-  peerCertificateChain,
   isCertValidForHost,
   TrustedCertificates,
   type CertificateUsage,
@@ -41,7 +39,7 @@ import {
 } from '../../base/pem.ts';
 import { keyUsageLimitText, type LoadedCertificate, type TlsInfo } from '../../base/tls-info.ts';
 import { hostsFilePath } from '../platform/paths.ts';
-import { leaksPeerCertificates, resolverCachesAnswers } from '../platform/runtime.ts';
+import { resolverCachesAnswers } from '../platform/runtime.ts';
 import { TlsFilesError } from './tls-files-error.ts';
 import { crlBytesMax, isRevoked, normalizeCertSerial, parseRevokedSerials } from './crl.ts';
 import { parsePemCertificates } from '../../base/text/pem-certificates.ts';
@@ -184,7 +182,7 @@ export class TlsFiles {
       if (wrong !== undefined) return `tls: failed to verify certificate: ${wrong}`;
     }
     if (certificate !== undefined && !this.#hasAllowedName(common, certificate)) return notAllowed;
-    return this.#revocation(socket, certificate);
+    return this.#revocation(certificate);
   }
 
   /** The certificates, with their chains, and the CAs that the next connection would use. */
@@ -277,7 +275,7 @@ export class TlsFiles {
     if (wrong !== undefined) return `tls: failed to verify certificate: ${wrong}`;
     const common = this.#options.allowedCommonNames.length > 0 ? readCommonName(socket) : '';
     if (!this.#hasAllowedName(common, certificate)) return notAllowed;
-    const revoked = this.#revocation(socket, certificate);
+    const revoked = this.#revocation(certificate);
     if (revoked !== undefined || sanLookup === undefined) return revoked;
     return sanMismatch(certificate, socket.remoteAddress, sanLookup);
   }
@@ -295,7 +293,7 @@ export class TlsFiles {
     if (certificate === undefined) return 'tls: no certificate';
     if (!shouldReverifyByGoRules(socket.authorizationError, this.#current().trusted))
       return opensslErrorToGoText(socket.authorizationError, certificate, Date.now());
-    return this.#current().trusted.verify(certificate, peerCertificateChain(certificate), { usage, nowMs: Date.now() });
+    return this.#current().trusted.verifyPeer(certificate, { usage, nowMs: Date.now() });
   }
 
   #hasAllowedName(common: string, certificate: X509Certificate): boolean {
@@ -304,7 +302,7 @@ export class TlsFiles {
     return allowedHostnames.length === 0 || allowedHostnames.some((n) => isCertValidForHost(certificate, parseHost(n)));
   }
 
-  #revocation(socket: TLSSocket, certificate: X509Certificate | undefined): string | undefined {
+  #revocation(certificate: X509Certificate | undefined): string | undefined {
     const { crlFile } = this.#options;
     if (crlFile === '' || certificate === undefined) return undefined;
     try {
@@ -317,21 +315,12 @@ export class TlsFiles {
     } catch (error) {
       return (error as Error).message;
     }
-    const isListed = (one: X509Certificate): boolean => isRevoked(this.#revoked, one);
-    const listed = isListed(certificate) ? certificate : this.#findListedIssuer(socket, certificate, isListed);
-    return listed && `transport: certificate serial ${BigInt(`0x${normalizeCertSerial(listed.serialNumber)}`)} revoked`;
-  }
-
-  /** As in etcd, exactly the certificates that the peer has sent count. Reading those may leak, so it comes last. */
-  #findListedIssuer(
-    socket: TLSSocket,
-    leaf: X509Certificate,
-    isListed: (issuer: X509Certificate) => boolean,
-  ): X509Certificate | undefined {
-    const listed = peerCertificateChain(leaf, chainMax).find(isListed);
-    if (!leaksPeerCertificates) return listed;
-    if (listed === undefined && this.#current().trusted.all.some((ca) => isSignerOf(ca, leaf))) return undefined;
-    return peerCertificateChain(readSentCertificates(socket) ?? leaf, chainMax).find(isListed);
+    let at: X509Certificate | undefined = certificate;
+    for (let i = 0; at !== undefined && i < chainMax; i++, at = at.issuerCertificate) {
+      const serial = normalizeCertSerial(at.serialNumber);
+      if (isRevoked(this.#revoked, at)) return `transport: certificate serial ${BigInt(`0x${serial}`)} revoked`;
+    }
+    return undefined;
   }
 }
 

@@ -1,4 +1,4 @@
-// Tests which certificates of a client's chain count, in real handshakes: Node adds trusted CAs to the chain it reports.
+// Tests which certificates of a client's chain count, in real handshakes.
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -56,6 +56,7 @@ it('accepts through two sent intermediate CAs a certificate that only Go accepts
   const lower = new TestCA(`${temp.dir}/lower`, 'lower', upper);
   const client = lower.issue('client', { keyUsage: 'keyEncipherment' });
   expect(await verifyClient(client, { sent: [lower.ca, upper.ca] })).toBeUndefined();
+  expect(await verifyClient(client, { sent: [upper.ca, lower.ca] })).toBeUndefined();
   expect(await verifyClient(client, { sent: [lower.ca] })).toContain('unknown authority');
 });
 
