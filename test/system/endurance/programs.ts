@@ -93,7 +93,8 @@ export const programs: Readonly<Record<string, Program>> = {
       `--endpoints=${options.endpoints.join()}`,
     ],
     isReady: prints('ready to proxy'),
-    ratesMax: { dials: 30 },
+    // By the fast clock, a working member may seem silent, so the gateway logs its deactivation and activation.
+    ratesMax: { dials: 30, logBytes: 1000 },
     visit: ({ listen }) => visit(listen.gateway),
   },
   'backup run --continuous': backup('continuous', '--continuous'),
