@@ -234,7 +234,7 @@ start_member() {
   waiting=''
   if ! wait $!; then
     if [ -n "$had_data" ] || ! read_log | grep -q rootRoleRequired; then fail_start 'failed to start'; fi
-    echo 'Warning: the cluster does not list this member. It joins once you have run member add or cluster replace.' >&2
+    echo 'Warning: the cluster does not list this member. It joins once setup.sh --add-members, member add or cluster replace has added it.' >&2
     state='waiting to be added'
     return
   fi

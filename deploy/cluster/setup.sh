@@ -1,40 +1,60 @@
 #!/bin/sh
 # Adds the context, creates the users and enables authentication. Run it once all members are installed.
 # Run it again after you add or delete a member's directory: it updates every list of members in these directories.
-# With --add-members, it first adds the members that have a directory but are not in the cluster, two at a time, and
-# updates the peer URL of a member that runs at the new address in its directory. It never removes a member,
-# and leaves authentication as it is.
+# With --add-members [NAME...], it first updates the peer URL of a member that runs at the new address in its directory,
+# and adds the named members, two at a time. Without names, it adds the new directories or, if there are none, all.
+# It never removes a member, and leaves authentication as it is. With --dry-run, it only prints that plan.
 set -eu
 cd -P "$(dirname "$0")"
 context='@CONTEXT@'
 fail() { echo "setup.sh: $*" >&2; exit 1; }
-ask() { tsetcd cluster init --dir="${PWD%/*}/" --script-task "$1"; }
+ask() { tsetcd cluster init --dir="${PWD%/*}/" --script-task "$@"; }
 # These variables would override the context, and may belong to another cluster.
 for variable in $(env | sed -n 's/^\(ETCDCTL_[A-Z_]*\)=.*/\1/p') TSETCD_CONTEXT; do unset "$variable"; done
 
 ask list >/dev/null 2>&1 || fail 'this script needs tsetcd 0.3.1 or later on this machine'
-add_members=''
+add_members='' dry_run='' names='' skipped=''
+for option in "$@"; do [ "$option" != --add-members ] || add_members=yes; done
 for option in "$@"; do
-  case $option in
-    --add-members) add_members=yes ;;
-    *) echo "Warning: $option is ignored; the only option is --add-members." >&2 ;;
+  case $add_members:$option in
+    yes:--add-members) ;;
+    yes:--dry-run) dry_run=yes ;;
+    yes:-* | yes: | yes:*[[:space:]]*) fail "unknown option '$option'; the usage is: setup.sh [--add-members [NAME...] [--dry-run]]" ;;
+    yes:*) names="$names $option" ;;
+    :--dry-run) fail '--dry-run needs --add-members' ;;
+    *) echo "Warning: $option is ignored without --add-members." >&2 ;;
   esac
 done
-[ -z "$add_members" ] || ask list | grep -q add-members || fail '--add-members needs tsetcd 0.8.0 or later on this machine'
+[ -z "$add_members" ] || ask list | grep -q add-named-members || fail '--add-members needs tsetcd 0.9.0 or later on this machine'
 endpoints=$(ask endpoints)
 
-set -- --endpoints "$endpoints" --cacert pki/ca.crt --cert pki/root.crt --key pki/root.key
+# The lists of names and settings are split into words, but are not patterns.
+set -f
+set -- --cacert pki/ca.crt --cert pki/root.crt --key pki/root.key
+protected=''
 if saved=$(tsetcd context show "$context" 2>/dev/null); then
   case $saved in
     *"--cacert=$PWD/pki/ca.crt"*) ;;
     *) fail "the context $context belongs to another directory: remove it, or change the name in this script" ;;
   esac
-  case $saved in *--protected*) set -- "$@" --protected ;; esac
+  case $saved in *--protected*) protected=yes ;; esac
+  for setting in $(echo "$saved" | grep -E '^--([a-z]+-timeout|keepalive-time|max-[a-z]+-bytes)='); do set -- "$@" "$setting"; done
 fi
-tsetcd context add "$context" "$@"
+# shellcheck disable=SC2086
+if [ -n "$dry_run" ]; then
+  ask plan-members $names --endpoints "$endpoints" "$@"
+  exit
+fi
+[ -z "$protected" ] || set -- "$@" --protected
+tsetcd context add "$context" --endpoints "$endpoints" "$@"
 export TSETCD_CONTEXT="$context"
 
-[ -z "$add_members" ] || ask add-members
+# shellcheck disable=SC2086
+if [ -n "$add_members" ]; then
+  skipped=$(ask add-named-members $names)
+  endpoints=$(ask endpoints $skipped)
+  [ -z "$skipped" ] || tsetcd context add "$context" --endpoints "$endpoints" "$@"
+fi
 
 echo 'Waiting for all members…'
 deadline=$(($(date +%s) + 120))
@@ -59,5 +79,6 @@ else
 fi
 
 # The cluster exists now. A member that is installed again must join it, and never bootstrap another.
-ask record-members
+# shellcheck disable=SC2086
+ask record-members $skipped
 echo "The context $context has the endpoints $endpoints."

@@ -80,6 +80,11 @@ export class MetricFamily<T> {
     return entry.instrument;
   }
 
+  /** Removes one label set. */
+  delete(...labels: string[]): void {
+    this.#byKey.delete(labels.join('\u0000'));
+  }
+
   /** Removes all label sets; `with` then creates new ones. */
   clear(): void {
     this.#byKey.clear();

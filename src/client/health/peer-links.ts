@@ -1,4 +1,5 @@
 /** The connections between the members of a cluster, pair by pair, as the members report them. */
+import { areSameMemberUrls } from '../../base/text/member-url.ts';
 import type { MetricSample } from './metrics-text.ts';
 import { hadTimeToConnectPeers, observedMemberId, type Observation, memberIdFromMetrics } from './observation.ts';
 
@@ -81,4 +82,23 @@ export function findBrokenPeerLinks(
     );
   const linked = ids.filter(isLinked);
   return new Map(linked.map((a) => [a, linked.filter((b) => a !== b && areDisconnected(a, b, observations))]));
+}
+
+/**
+ * Whether one member has reached another at these peer URLs; undefined if it reports nothing, as etcd and versions before
+ * 0.9.0 do. An open connection proves less, since it may have been made to an earlier URL.
+ */
+export function reportsReachedUrls(
+  from: bigint,
+  to: { readonly ID: bigint; readonly peerURLs: readonly string[] },
+  observations: readonly Observation[],
+): boolean | undefined {
+  const about = observationsWithMetrics(from, observations)
+    .flatMap((s) => s.metrics?.all('tsetcd_peer_urls_reached') ?? [])
+    .filter(({ labels }) => labels.includes(`To="${to.ID.toString(16)}"`));
+  if (about.length === 0) return undefined;
+  return about.some(
+    ({ labels, value }) =>
+      value > 0 && areSameMemberUrls(/urls="([^"]*)"/.exec(labels)?.[1]?.split(',') ?? [], to.peerURLs),
+  );
 }

@@ -3,6 +3,8 @@
  * that wrote them, so a task must keep its behaviour.
  */
 import { isatty } from 'node:tty';
+import { OperationError } from '../../base/operation-error.ts';
+import { quote } from '../../base/text/quote.ts';
 import { processClock } from '../../host/process-clock.ts';
 import type { DirectoryMember } from '../../ops/init/membership-plan.ts';
 import { protectedContextForFlags } from '../cli/connection/contexts.ts';
@@ -17,13 +19,26 @@ export async function runScriptTask(inv: CommandInvocation, task: string, dir: s
   try {
     switch (task) {
       case 'list':
-        return writeStdout('endpoints record-members forbid-bootstrap variable add-members\n');
+        return writeStdout(
+          'endpoints record-members forbid-bootstrap variable add-members add-named-members plan-members\n',
+        );
+      // The arguments of these two tasks name the members to leave out.
       case 'endpoints':
-        return writeStdout(`${directory.readEndpoints(dir)}\n`);
+        return writeStdout(`${directory.readEndpoints(dir, inv.args)}\n`);
       case 'record-members':
-        return printWarnings(directory.recordMembers(dir));
+        return printWarnings(directory.recordMembers(dir, inv.args));
       case 'add-members':
-        return await runAddMembers(inv, directory.readDirectoryMembers(dir));
+        return void (await addMembers(inv, directory.readDirectoryMembers(dir)));
+      // Prints the members that have a directory, but are not in the cluster.
+      case 'add-named-members':
+        return printLines(await addMembers(inv, directory.readDirectoryMembers(dir)));
+      case 'plan-members':
+        return printLines(
+          await addMembers(inv, directory.readDirectoryMembers(dir), {
+            isDryRun: true,
+            context: directory.readContextName(dir),
+          }),
+        );
       case 'forbid-bootstrap':
         return directory.forbidBootstrapIn(file);
       // Prints NAME=VALUE, or nothing if the variable is not set.
@@ -40,15 +55,30 @@ export async function runScriptTask(inv: CommandInvocation, task: string, dir: s
   }
 }
 
-async function runAddMembers(inv: CommandInvocation, wanted: readonly DirectoryMember[]): Promise<void> {
-  const [{ addMembers }, { findHostAddresses: lookup }] = await Promise.all([
+const printLines = (lines: readonly string[]): void => writeStdout(lines.map((line) => `${line}\n`).join(''));
+
+async function addMembers(
+  inv: CommandInvocation,
+  wanted: readonly DirectoryMember[],
+  { isDryRun = false, context }: { isDryRun?: boolean; context?: string | undefined } = {},
+): Promise<readonly string[]> {
+  const unknown = inv.args.find((name) => !wanted.some((member) => member.name === name));
+  if (unknown !== undefined)
+    throw new OperationError(
+      'failed',
+      `no directory has the member ${quote(unknown)}; there are ${wanted.map(({ name }) => name).join(', ')}`,
+      { reason: 'memberNotFound' },
+    );
+  const [operations, { findHostAddresses: lookup }] = await Promise.all([
     import('../../ops/init/add-members.ts'),
     import('../../wire/dial/host-lookup.ts'),
   ]);
   inv.readEnvironment();
   const client = await inv.clientOptions();
-  await inv.scope.race(
-    addMembers(wanted, {
+  return inv.scope.race(
+    (isDryRun ? operations.describePlan : operations.addMembers)(wanted, {
+      names: inv.args,
+      context: context ?? inv.flags.context?.name,
       client,
       lookup,
       probeTimeoutMs: inv.commandTimeoutMs,

@@ -15,7 +15,7 @@ export const clusterInitCommand = defineCommand({
   about: [
     "Writes a directory for each member, with its configuration file, certificates, systemd unit and install script, and one for an encrypted continuous backup. The directory admin gets the client and peer CAs, the users' certificates, the backup's private key, Prometheus settings, and a script that enables authentication. The command contacts no machine, and prints the commands to run next.",
     'A member is NAME=HOST[:CLIENT_PORT[:PEER_PORT[:METRICS_PORT]]]. The default ports are 2379 and the next two. Put an IPv6 address in brackets if a port follows.',
-    'If --dir already has members, a new member gets their settings, and joins their cluster once `admin/setup.sh --add-members` has added it. If it has admin but no members, the members form a new cluster with the existing CAs, as after the loss of all machines.',
+    'If --dir already has members, a new member gets their settings, and joins their cluster once `admin/setup.sh --add-members NAME` has added it. If it has admin but no members, the members form a new cluster with the existing CAs, as after the loss of all machines.',
     'Existing files are never changed, except by --update-scripts.',
   ],
   examples: [
@@ -88,7 +88,7 @@ export const clusterInitCommand = defineCommand({
     const commands = added.length === 0 ? [] : listNextCommands(dir, result);
     const note = result.isNewCluster
       ? `Backups go to ${result.backup.location}. Keep a copy of ${join(dir, adminDir)} in a safe place: it has the CA keys, and the only key that decrypts the backups.`
-      : `Ignore the warnings of install.sh that a new member is not listed or has no data: it waits for setup.sh.\nTo replace a member that the cluster still lists, first run \`cluster replace\`. Afterwards, install ${join(dir, backupDir)} and prometheus.yml again: setup.sh updates their endpoints.`;
+      : `Ignore the warnings of install.sh that a new member is not listed or has no data: it waits for setup.sh.\nTo replace a member that the cluster still lists, first run \`cluster replace\`, and delete that member's directory unless the new one has its name. Afterwards, install ${join(dir, backupDir)} and prometheus.yml again: setup.sh updates their endpoints.`;
     const lead =
       result.isNewCluster && result.hadAdmin
         ? 'They have the existing CAs, and default settings. To restore the data, follow docs/runbooks/restore-to-a-time.md now.\nTo start an EMPTY cluster instead, run:'
@@ -120,7 +120,9 @@ function listNextCommands(
   return [
     ...(needsScriptUpdate ? [`tsetcd cluster init --update-scripts --dir ${path()}`] : []),
     ...added.flatMap(install),
-    ...(isNewCluster ? [setup, ...installBackup] : [`${setup} --add-members`]),
+    ...(isNewCluster
+      ? [setup, ...installBackup]
+      : [`${setup} --add-members ${added.map(({ name }) => name).join(' ')}`]),
     `tsetcd doctor --context ${context}`,
   ];
 }

@@ -4,7 +4,7 @@ import { argumentToBytes, quoteIfUnprintable } from '../../base/text/quote.ts';
 import { quoteShellWord } from '../../base/text/shell-word.ts';
 import { isLoopback, urlHostname } from '../../client/health/hosts.ts';
 import { memberIdFromMetrics } from '../../client/health/observation.ts';
-import { reportsConnection } from '../../client/health/peer-links.ts';
+import { reportsConnection, reportsReachedUrls } from '../../client/health/peer-links.ts';
 import type { PeerPortProbe } from '../../client/health/peer-port-probe.ts';
 import { probesWithLatestMetrics } from './latency.ts';
 import type { DoctorFinding, RuleContext } from './rule-context.ts';
@@ -60,12 +60,14 @@ function findReportedProblem(c: RuleContext, m: Member): string | undefined {
   const { probes, latencies = [], members = [], peerProbes = [] } = c.facts;
   const peers = members.filter(({ ID }) => ID !== m.ID && c.memberHealth(ID)?.takesPart !== false);
   // Both scrapes must agree, since peers need a moment to reconnect to a member that has restarted.
-  const links = [probes, probesWithLatestMetrics(probes, latencies)].flatMap((scrape) =>
-    peers.map(({ ID }) => reportsConnection(ID, m.ID, scrape)),
-  );
+  const scrapes = [probes, probesWithLatestMetrics(probes, latencies)];
+  const links = scrapes.flatMap((scrape) => peers.map(({ ID }) => reportsConnection(ID, m.ID, scrape)));
+  const reached = scrapes.flatMap((scrape) => peers.map(({ ID }) => reportsReachedUrls(ID, m, scrape)));
   if (isWaitingLearner(c, m) && links.length > 0 && links.every((link) => link === 'never'))
     return 'none of them has ever connected to it';
-  if (links.includes(true) || !c.isPresent(m.ID)) return undefined;
+  if (!c.isPresent(m.ID)) return undefined;
+  if (links.includes(true))
+    return reached.every((one) => one === false) ? 'none of them has ever connected to this URL' : undefined;
   const metrics = probes.find((probe) => memberIdFromMetrics(probe.metrics) === m.ID)?.metrics;
   const isOpen = peerProbes.some(({ url, portState }) => m.peerURLs.includes(url) && portState === 'open');
   if (metrics?.sum('tsetcd_peer_urls_differ') === 1 && !isOpen)

@@ -62,13 +62,14 @@ function readAddress(settings: MemberSettings, key: string): { host: string; por
 }
 
 /** Reads only what setup.sh needs, since an administrator may have set URLs that `cluster init` would not write. */
-function readMemberUrls(dir: string): { path: string; urls: string; targets: string[] }[] {
+function readMemberUrls(dir: string, except: readonly string[]): { path: string; urls: string; targets: string[] }[] {
   return mapMemberFiles(dir, (settings, path) => {
+    if (except.includes(String(settings['name']))) return [];
     const { host } = readAddress(settings, 'advertise-client-urls');
     const metrics = findAddress(settings['listen-metrics-urls']);
     const urls = String(settings['advertise-client-urls']).replace(/\s/g, '');
-    return { path, urls, targets: metrics === undefined ? [] : [`${bracketHost(host)}:${metrics.port}`] };
-  });
+    return [{ path, urls, targets: metrics === undefined ? [] : [`${bracketHost(host)}:${metrics.port}`] }];
+  }).flat();
 }
 
 /** Each member's name and URLs, as it would advertise them. */
@@ -92,8 +93,8 @@ export function readDirectoryMembers(dir: string): DirectoryMember[] {
 }
 
 /** The members' client URLs, separated by commas. @throws OperationError if there is no member */
-export function readEndpoints(dir: string): string {
-  const members = readMemberUrls(dir);
+export function readEndpoints(dir: string, except: readonly string[] = []): string {
+  const members = readMemberUrls(dir, except);
   if (members.length === 0)
     throw usageError('noMembers', `no member's directory is in ${dir}: write them with cluster init NAME=HOST`);
   return members.map(({ urls }) => urls).join(',');
@@ -101,11 +102,12 @@ export function readEndpoints(dir: string): string {
 
 /**
  * Records that the cluster exists: updates every list of members, so that no member's file can bootstrap another.
+ * @param except  the names of members that are not in the cluster
  * @returns warnings
  */
-export function recordMembers(dir: string): string[] {
-  const members = readMemberUrls(dir);
-  const endpoints = readEndpoints(dir);
+export function recordMembers(dir: string, except: readonly string[] = []): string[] {
+  const members = readMemberUrls(dir, except);
+  const endpoints = readEndpoints(dir, except);
   for (const { path } of members)
     editFile(path, (old) =>
       text.forbidBootstrap(members.length > 1 ? text.setSetting(old, 'join', endpoints, 'initial-cluster') : old),
@@ -142,10 +144,10 @@ export function readContextName(dir: string): string | undefined {
   return existsSync(path) ? /^context=['"]?([\w.-]+)/m.exec(readFileSync(path, 'utf8'))?.[1] : undefined;
 }
 
-/** Whether setup.sh is from a version that would ignore `--add-members`. */
+/** Whether setup.sh is from a version that would ignore `--add-members`, or the names after it. */
 export function isSetupScriptOutdated(dir: string): boolean {
   const path = join(dir, adminDir, 'setup.sh');
-  return existsSync(path) && !readFileSync(path, 'utf8').includes('--add-members');
+  return existsSync(path) && !readFileSync(path, 'utf8').includes('add-named-members');
 }
 
 /**

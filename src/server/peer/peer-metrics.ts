@@ -13,6 +13,7 @@ export class PeerMetrics {
   readonly #sentTo = new Map<MemberId, Counter>();
   readonly #sentFailures: Labelled;
   readonly #active: ReturnType<MetricsRegistry['gauges']>;
+  readonly #urlsReached: ReturnType<MetricsRegistry['gauges']>;
   readonly #disconnected: Labelled;
   readonly #roundTrip: ReturnType<MetricsRegistry['histograms']>;
   readonly #databaseSync: ReturnType<MetricsRegistry['histogram']>;
@@ -34,6 +35,11 @@ export class PeerMetrics {
       ['To'],
     );
     this.#active = r.gauges('etcd_network_active_peers', 'Connections with members that are up.', ['Local', 'Remote']);
+    this.#urlsReached = r.gauges(
+      'tsetcd_peer_urls_reached',
+      'Whether a member has answered a probe at its current peer URLs (1) or not yet (0).',
+      ['To', 'urls'],
+    );
     this.#disconnected = r.counters('etcd_network_disconnected_peers_total', 'Connections with members lost.', [
       'Local',
       'Remote',
@@ -72,6 +78,12 @@ export class PeerMetrics {
   active(local: MemberId, remote: MemberId, up: boolean): void {
     this.#active.with(formatIdAsHex(local), formatIdAsHex(remote)).set(up ? 1 : 0);
     if (!up) this.#disconnected.with(formatIdAsHex(local), formatIdAsHex(remote)).inc();
+  }
+  urlsReached(to: MemberId, urls: readonly string[], isReached: boolean): void {
+    this.#urlsReached.with(formatIdAsHex(to), urls.join(',')).set(Number(isReached));
+  }
+  forgetUrls(to: MemberId, urls: readonly string[]): void {
+    this.#urlsReached.delete(formatIdAsHex(to), urls.join(','));
   }
   roundTrip(to: MemberId, seconds: number): void {
     this.#roundTrip.with(formatIdAsHex(to)).observe(seconds);

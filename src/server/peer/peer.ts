@@ -115,7 +115,23 @@ export class Peer implements RaftMessageTarget {
           onRemoved: options.onRemoved,
         }),
     );
-    this.#prober = new PeerProber({ peer: id, client, clock, log, onRoundTrip: (s) => metrics.roundTrip(id, s) });
+    this.#prober = new PeerProber({
+      peer: id,
+      client,
+      clock,
+      log,
+      onRoundTrip: (s) => metrics.roundTrip(id, s),
+      onAnswer: () => metrics.urlsReached(id, client.urls, true),
+    });
+  }
+
+  /** Open streams stay, since the new URLs may not work yet. A probe shows whether they do. */
+  setUrls(urls: readonly string[]): void {
+    const { metrics } = this.#options;
+    metrics.forgetUrls(this.id, this.client.urls);
+    this.client.setUrls(urls);
+    metrics.urlsReached(this.id, urls, false);
+    this.#prober.restart();
   }
 
   /** The peer's current wall clock time, ms since the epoch; undefined if it did not answer the last probe in time. */
@@ -138,6 +154,7 @@ export class Peer implements RaftMessageTarget {
       log.info('started stream writer with remote peer', fields);
       log.info('started stream reader with remote peer', { 'stream-reader-type': kind, ...fields });
     }
+    this.#options.metrics.urlsReached(this.id, this.client.urls, false);
     for (const r of this.#readers) r.start();
   }
 
@@ -215,6 +232,7 @@ export class Peer implements RaftMessageTarget {
     for (const w of Object.values(this.#writers)) w.close('the peer is stopped');
     this.#pipeline.stop();
     this.#prober.stop();
+    this.#options.metrics.forgetUrls(this.id, this.client.urls);
     this.client.close();
     const fields = { 'local-member-id': own.memberId, 'remote-peer-id': this.id };
     for (const kind of Object.values(peerStreamLogNames)) {

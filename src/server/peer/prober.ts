@@ -24,6 +24,8 @@ export interface PeerProberOptions {
   readonly clock: Clock;
   readonly log: Log;
   readonly onRoundTrip: (seconds: number) => void;
+  /** Called whenever the peer answers a probe. */
+  readonly onAnswer?: () => void;
 }
 
 export class PeerProber {
@@ -55,6 +57,13 @@ export class PeerProber {
     this.#request?.cancel();
   }
 
+  /** Probes the peer's new URLs now. An answer from a former one is ignored. */
+  restart(): void {
+    this.#request?.cancel();
+    this.#request = undefined;
+    this.probe();
+  }
+
   /** Sends a probe to the peer now, unless one is already in flight. */
   probe(): void {
     const { clock, client } = this.#options;
@@ -72,6 +81,7 @@ export class PeerProber {
         }
         const took = clock.mono() - start;
         this.#error = '';
+        this.#options.onAnswer?.();
         // Estimate the peer's clock only from a timely response. A response after the timeout means that this process
         // was paused, so it is unknown when the peer read its clock.
         if (took <= timeoutMs) this.#wallOffsetMs = now - (start + took / 2);

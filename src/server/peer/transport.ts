@@ -318,7 +318,7 @@ export class HttpTransport implements PeerTransport, FencingTransport {
   updatePeer(id: MemberId, peerUrls: readonly string[]): void {
     const peer = this.#peers.get(id);
     if (peer === undefined || peer.client.urls.join(',') === peerUrls.join(',')) return;
-    peer.client.setUrls(peerUrls);
+    peer.setUrls(peerUrls);
     this.#log.info('updated remote peer', {
       'local-member-id': this.own.memberId,
       'updated-remote-peer-id': id,

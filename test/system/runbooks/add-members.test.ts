@@ -44,22 +44,76 @@ it('`setup.sh --add-members` regrows a cluster from one member that has moved', 
   const commands = await init('c');
   expect(commands.filter((line) => !/^(scp|ssh) /.test(line))).toEqual([
     'tsetcd cluster init --update-scripts --dir prod',
-    'sh prod/admin/setup.sh --add-members',
+    'sh prod/admin/setup.sh --add-members c',
     'tsetcd doctor --context prod',
   ]);
   await shell(commands[0] ?? '');
-  start('a');
+  const a = start('a');
+
+  const planned = await until(
+    'a to answer a dry run',
+    async () => {
+      const { code, stdout } = await shell('sh prod/admin/setup.sh --add-members b c --dry-run');
+      return code === 0 ? stdout : undefined;
+    },
+    120_000,
+  );
+  expect(planned).toMatch(/^Would change the peer URL of a .*\nWould add b .*\nWould add c .*\n$/);
+  expect(await shell('sh prod/admin/setup.sh --add-members --dryrun')).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('unknown option'),
+  });
+  expect(await shell('sh prod/admin/setup.sh --add-members x')).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('no directory has the member'),
+  });
 
   const setup = shell('sh prod/admin/setup.sh --add-members');
   const list = async (): Promise<string> => (await shell('tsetcd member list --context prod')).stdout;
   await until('both learners to be added', async () => (await list()).match(/unstarted.*true/g)?.length === 2, 120_000);
-  for (const name of ['b', 'c']) start(name);
+  const [, c] = ['b', 'c'].map(start);
   const { code, stderr } = await setup;
   expect({ code, changes: stderr.match(/^(Added|Changed the peer URL of) \w/gm) }).toEqual({
     code: 0,
     changes: ['Changed the peer URL of a', 'Added b', 'Added c'],
   });
   expect((await list()).match(/ started.*false/g)).toHaveLength(3);
+
+  // The certificate of a lacks the host of its new peer URL.
+  const listed = await list();
+  const file = join(cwd, 'prod/a/etcd.conf.yml');
+  const settings = readFileSync(file, 'utf8');
+  writeFileSync(file, settings.replace(/^(initial-advertise-peer-urls.*)127\.0\.0\.1/m, '$1localhost'));
+  await a.stop();
+  start('a');
+  await until('a to restart', async () => (await shell('tsetcd endpoint health --context prod')).code === 0, 120_000);
+  expect(await shell('sh prod/admin/setup.sh --add-members')).toMatchObject({
+    code: 1,
+    stderr: expect.stringMatching(/do not reach a at https:..localhost.* was restored/),
+  });
+  expect(await list()).toBe(listed);
+  const update = (urls: string) =>
+    shell(`tsetcd member update --context prod ${/^(\w+), started, a,/m.exec(listed)?.[1]} --peer-urls=${urls}`);
+  const url = /started, a, ([^,]+)/.exec(listed)?.[1] ?? '';
+  await update(url.replace('127.0.0.1', 'localhost'));
+  expect((await shell('tsetcd doctor --context prod')).stdout).toMatch(/cannot\s+reach\s+a\b/);
+  await update(url);
+  writeFileSync(file, settings);
+
+  // A member that is lost gets a new address under its name.
+  await c?.stop();
+  await init('c');
+  const { stdout: advice } = await shell('sh prod/admin/setup.sh --add-members c --dry-run');
+  const replace = /tsetcd cluster replace .*/.exec(advice)?.[0];
+  rmSync(join(cwd, 'c.etcd'), { recursive: true });
+  await until('the advised replacement', async () => (await shell(`${replace} --for 0s`)).code === 0, 60_000);
+  start('c');
+  await init('unwanted');
+  expect(await shell('sh prod/admin/setup.sh --add-members c')).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining('unwanted has a directory, but is not in the cluster'),
+  });
+  rmSync(join(cwd, 'prod/unwanted'), { recursive: true });
 
   const withoutAuth = await shell(
     'tsetcd auth disable --context prod && sh prod/admin/setup.sh --add-members && tsetcd auth status --context prod',

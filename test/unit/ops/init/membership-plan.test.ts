@@ -1,6 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import type { Member } from '../../../../src/api/gen/etcdserverpb.ts';
-import { type DirectoryMember, type EndpointAnswer, planMembership } from '../../../../src/ops/init/membership-plan.ts';
+import {
+  type DirectoryMember,
+  type EndpointAnswer,
+  planMembership,
+  previewMembership,
+} from '../../../../src/ops/init/membership-plan.ts';
 import { mentioning } from '../../../support/error-reason.ts';
 
 const peerUrls = (host: string): string[] => [`https://${host}:2380`];
@@ -41,6 +46,22 @@ describe('setup.sh --add-members', () => {
     expect(planMembership(wanted, [answer('a', [voter('a')])]).step).toMatchObject(adds('d'));
   });
 
+  it('does not add the member that a new one has replaced', () => {
+    const wanted = five.slice(0, 4).map((member) => ({ ...member, isNew: member.name === 'd' }));
+    expect(planMembership(wanted, [answer('a', [...'abd'].map(voter))])).toEqual({
+      step: { kind: 'done', skipped: ['c'] },
+      warnings: [mentioning('--add-members c')],
+    });
+  });
+
+  it('adds only the named members, even from old directories', () => {
+    const wanted = five.map((member) => ({ ...member, isNew: member.name === 'b' }));
+    expect(previewMembership(wanted, [answer('a', [voter('a')])], { names: [...'cde'] })).toMatchObject({
+      changes: [...'cde'].map((name) => adds(name).change),
+      step: { kind: 'done', skipped: ['b'] },
+    });
+  });
+
   it('waits while only learners and members without a quorum answer', () => {
     expect(planMembership(five, [answer('a')]).step).toMatchObject({ kind: 'wait' });
   });
@@ -62,10 +83,20 @@ describe('setup.sh --add-members', () => {
       expect(planWith(peerUrls('new')).step).toMatchObject({ change: { kind: 'update', id: id('a') } });
     });
 
+    it.each([
+      { voters: 'ab', isChecked: false },
+      { voters: 'abc', isChecked: true },
+    ])('updates an unnamed member, and checks that only with three voters: $voters', ({ voters, isChecked }) => {
+      const answers = [answer('a', [...voters].map(voter), { advertisedPeerUrls: peerUrls('new') })];
+      expect(planMembership([directory('a', 'new'), directory('d')], answers, { names: ['d'] }).step).toMatchObject({
+        change: { kind: 'update', formerUrls: peerUrls('a'), isChecked },
+      });
+    });
+
     it.each(['a', 'third'])('only warns if the member advertises the host %s', (host) => {
       const answers = [answer('a', [voter('a')], { advertisedPeerUrls: peerUrls(host) })];
       expect(planMembership([directory('a', 'new')], answers)).toEqual({
-        step: { kind: 'done' },
+        step: { kind: 'done', skipped: [] },
         warnings: [mentioning('is not changed', host)],
       });
     });
@@ -81,14 +112,14 @@ describe('setup.sh --add-members', () => {
       const wanted = [directory('a'), directory('b', 'new')];
       expect(planMembership(wanted, [answer('a', [voter('a'), voter('b')])]).step).toMatchObject({
         kind: 'wait',
-        why: mentioning('cluster replace'),
+        why: mentioning('cluster replace b --name=b --peer-urls=https://new:2380'),
       });
     });
 
     it('leaves the former member alone while `cluster replace` adds its successor', () => {
       const wanted = [directory('a'), directory('b', 'new')];
       const members = [voter('a'), voter('b'), unstarted('new')];
-      expect(planMembership(wanted, [answer('a', members)]).step).toEqual({ kind: 'done' });
+      expect(planMembership(wanted, [answer('a', members)]).step).toEqual({ kind: 'done', skipped: [] });
     });
   });
 });
