@@ -1,4 +1,5 @@
 /** Copies or moves keys from one prefix to another. */
+import type { KeyValue } from '../api/gen/mvccpb.ts';
 import { type KeyConflict, modRevisionGuard, planWrite, type ReversibleChange } from './planned-change.ts';
 import { diffKeyValues, type SortedKeyValues } from './key-value-diff.ts';
 import { type LockNote, skipsLockKey } from './lock-key.ts';
@@ -8,6 +9,8 @@ export interface CopyOrMoveOptions {
   readonly move: boolean;
   /** Overwrites keys that exist with a different value. */
   readonly overwrite: boolean;
+  /** Called before a change is planned that attaches `key` to the lease of `source`: see `LeaseOwnerCheck`. */
+  readonly onAttach?: ((source: KeyValue, key: Uint8Array) => Promise<void>) | undefined;
 }
 
 /**
@@ -17,7 +20,7 @@ export interface CopyOrMoveOptions {
 export async function* planCopyOrMove(
   from: SortedKeyValues,
   to: SortedKeyValues,
-  { move, overwrite }: CopyOrMoveOptions,
+  { move, overwrite, onAttach }: CopyOrMoveOptions,
   report: (note: LockNote | 'leased') => void,
 ): AsyncGenerator<ReversibleChange | KeyConflict, void> {
   for await (const d of diffKeyValues(to, from, { same: true })) {
@@ -35,6 +38,7 @@ export async function* planCopyOrMove(
       continue;
     }
     if (!overwrite && goes) continue;
+    if (source.lease !== 0n && !isThere && old?.lease !== source.lease) await onAttach?.(source, key);
     if (move && source.lease !== 0n) report('leased');
     const copy = planWrite(key, old, { value: source.value, lease: source.lease });
     yield !move

@@ -6,6 +6,7 @@ import { createHash } from 'node:crypto';
 import type { KeyValue } from '../api/gen/mvccpb.ts';
 import { bytesToLatin1, compareBytes, emptyBytes, equalBytes, hasPrefix, prefixEnd, utf8Bytes } from '../base/bytes.ts';
 import { yieldToEventLoop } from '../base/slicing/time-slices.ts';
+import { LeaseOwnerCheck, type LeaseRisk } from '../bulk/auth/lease-owners.ts';
 import type { SortedKeyValues } from '../bulk/key-value-diff.ts';
 import { addLeases } from '../bulk/key-leases.ts';
 import { isLockKey, classifyLockKey, hasLockLikeName } from '../bulk/lock-key.ts';
@@ -42,6 +43,8 @@ export interface PlanContext extends Pick<ConsoleRequest, 'access' | 'clock' | '
   readonly keysOnly?: boolean | undefined;
   readonly onNote?: (note: PlanNote) => void;
   readonly onWarning?: (warning: string) => void;
+  /** Called for each key that a copy or move attaches to a lease. Without it, leases are not checked. */
+  readonly onLeaseRisk?: ((risk: LeaseRisk) => void) | undefined;
 }
 
 export interface BatchPlanner {
@@ -143,12 +146,15 @@ function parseCopyOrMove(batch: CopyMoveBatch): BatchPlanner {
     const source = readSorted(context, from, one);
     const checks = one ? [] : [createNeighbourDetector(from, warn), createSlashDetector({ from, to }, warn)];
     const pairs = checkKeys(source.pairs, checks);
-    yield* planCopyOrMove({ ...source, pairs }, readSorted(context, to, one), options, (note) =>
+    const owners = new LeaseOwnerCheck(createCaller(context));
+    const onAttach = async ({ lease, key: present }: KeyValue, key: Uint8Array): Promise<void> =>
+      context.onLeaseRisk?.(await owners.assess(lease, key, present));
+    yield* planCopyOrMove({ ...source, pairs }, readSorted(context, to, one), { ...options, onAttach }, (note) =>
       context.onNote?.(note),
     );
   }
   return {
-    identity: [batch.from, batch.to, one, options],
+    identity: [batch.from, batch.to, one, options, batch.shareLease === true],
     reads,
     writes: options.move ? reads : [keyRange(to, one)],
     plan,

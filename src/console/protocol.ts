@@ -334,6 +334,8 @@ export interface CopyMoveBatch {
   readonly to: JsonBytes;
   readonly one: boolean;
   readonly overwrite: boolean;
+  /** The user has confirmed the note `takesLease`. */
+  readonly shareLease?: boolean | undefined;
 }
 
 export interface DeleteBatch {
@@ -391,6 +393,8 @@ export type PlanNote =
   | 'exists'
   | 'hasLease'
   | 'losesLease'
+  | 'takesLease'
+  | 'mayTakeLease'
   | 'storedAsEnv';
 
 export interface KeyDiff {
@@ -561,6 +565,8 @@ export interface ConsoleMethods {
        */
       readonly ttl?: number | undefined;
       readonly lease?: string | undefined;
+      /** The user has confirmed an error with the reason `takes-lease`. */
+      readonly shareLease?: boolean | undefined;
     };
     answer: { readonly saved: boolean; readonly revision: number; readonly pair?: JsonKeyValue | undefined };
   };
@@ -684,6 +690,7 @@ export interface ConsoleErrorResponse {
    * `login`: the token is unknown or has expired. `closed`: the same, but logging in is impossible because
    * authentication is disabled. `other-cluster`: the page shows a different cluster than the console is connected to.
    * `outdated`: the keys have changed since the batch was planned. `compacted`: the needed revision is compacted.
+   * `takes-lease`: the write would keep a lease's owner from renewing it.
    */
   readonly reason?:
     | 'login'
@@ -692,6 +699,7 @@ export interface ConsoleErrorResponse {
     | 'read-only'
     | 'other-cluster'
     | 'outdated'
+    | 'takes-lease'
     | 'compacted'
     | undefined;
 }

@@ -6,6 +6,8 @@ import { badArgsError } from '../process/exit.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
 import { readDiffSideKeyValues, type DiffSide } from './diff-side.ts';
 import { confirmAndApplyPlan } from './apply-plan.ts';
+import { LeaseProtection } from './copy-leases.ts';
+import { LeaseRemapper } from './lease-remapper.ts';
 import { maxDeletesFlag } from '../kv/change-bounds.ts';
 import { createNeighbourCheck, createSlashCheck } from '../cli/warnings/prefix-warnings.ts';
 import { longPlanning } from './write-progress.ts';
@@ -25,7 +27,9 @@ async function run(inv: CommandInvocation<FlagsOf<typeof flags>>, name: string, 
     );
   const client = await inv.client();
   const side = (text: string): DiffSide => ({ client, prefix: argumentToBytes(text), revision: 0, one });
-  const options = { move, overwrite: inv.flags.bool('overwrite') };
+  const leases = new LeaseProtection(inv, move);
+  const onAttach = inv.flags.bool('share-lease') ? undefined : leases.examine;
+  const options = { move, overwrite: inv.flags.bool('overwrite'), onAttach };
   const [source, target] = [readDiffSideKeyValues(inv, side(from)), readDiffSideKeyValues(inv, side(to))];
   const checks = [
     createNeighbourCheck(inv, source.prefix),
@@ -33,13 +37,18 @@ async function run(inv: CommandInvocation<FlagsOf<typeof flags>>, name: string, 
   ];
   const pairs = one ? source.pairs : checkKeys(source.pairs, checks);
   const notes = new KeyNotes();
-  await confirmAndApplyPlan(inv, notes.printAfter(planCopyOrMove({ ...source, pairs }, target, options, notes.add)));
+  const changes = leases.reportAfter(planCopyOrMove({ ...source, pairs }, target, options, notes.add));
+  const newLeases = new LeaseRemapper(inv, leases.replaced);
+  await confirmAndApplyPlan(inv, notes.printAfter(changes), {
+    prepare: (batch) => newLeases.remapLeases(batch),
+  }).finally(() => newLeases.end());
 }
 
 const flags = [
   ...confirmationFlags,
   { name: 'one', type: 'bool', usage: 'treat the arguments as single keys, not prefixes' },
   { name: 'overwrite', type: 'bool', usage: 'overwrite existing keys that have a different value or lease' },
+  { name: 'share-lease', type: 'bool', usage: "keep each key's lease, even if its owner can then no longer renew it" },
 ] as const;
 
 export const copyCommand = defineCommand({
@@ -53,6 +62,7 @@ export const copyCommand = defineCommand({
   permission: 'read-then-write',
   about: [
     'Copies every key with the first prefix to the same name under the second. A copy is attached to the same lease as its original. The keys of locks are skipped.',
+    'With authentication, a renewal needs write permission for all keys of a lease. If a copy would keep a user from renewing its lease, it gets a new lease with the remaining TTL, which nobody renews. Only the root role can check that; other users get a warning.',
     'If the command is interrupted, run it again to finish.',
   ],
   examples: [
@@ -75,6 +85,7 @@ export const renameCommand = defineCommand({
   permission: 'read-then-write',
   about: [
     'Moves every key with the first prefix to the same name under the second. Each key is moved atomically: it is never missing and never exists under both names. The keys of locks are skipped.',
+    'A key keeps its lease. With authentication, a renewal needs write permission for all keys of a lease. If a new name would keep a user from renewing its lease, nothing is moved. Only the root role can check that; other users get a warning.',
     'If the command is interrupted, run it again to finish.',
   ],
   examples: [

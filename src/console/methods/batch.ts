@@ -25,6 +25,8 @@ import type {
   KeyBatchOperation,
   PlanNote,
 } from '../protocol.ts';
+import type { LeaseRisk } from '../../bulk/auth/lease-owners.ts';
+import { refuseLockOut } from './keys.ts';
 import { readCurrentRevision } from '../reads.ts';
 import { type ConsoleRequest, requireArrayField, requireStringField, requireUintField } from './request.ts';
 import { resolveUserPermissions } from './users.ts';
@@ -55,7 +57,10 @@ export async function handlePlanBatch(request: ConsoleRequest<'plan'>): Promise<
   const warnings: string[] = [];
   const onWarning = (warning: string): void => void warnings.push(warning);
   let oversized = 0;
-  const context = { access, clock, signal, revision, keysOnly: diffs === undefined, onNote, onWarning };
+  const onLeaseRisk = ({ kind }: LeaseRisk): void => {
+    if (kind !== 'none') onNote(kind === 'unknown' ? 'mayTakeLease' : 'takesLease');
+  };
+  const context = { access, clock, signal, revision, keysOnly: diffs === undefined, onNote, onWarning, onLeaseRisk };
   for await (const change of planner.plan(context)) {
     if (change.sign === '!') {
       if (++plan.conflicts <= namedMax) plan.inTheWay.push(toJsonBytes(change.key));
@@ -135,6 +140,8 @@ async function findOrAddJob({ access, params, runs, signal }: ConsoleRequest<'ca
   return isUndo ? runs.jobs.addDone(spec) : runs.jobs.add(spec);
 }
 
+const isLeaseShared = (batch: KeyBatchOperation): boolean => 'shareLease' in batch && batch.shareLease === true;
+
 /** Applies the plan of a job, or its inverse, and moves the job to its next state. */
 async function runJob(request: ConsoleRequest<'carryOut'>, job: Job, run: BatchRun): Promise<void> {
   const { access, clock, runs } = request;
@@ -172,7 +179,10 @@ async function runJob(request: ConsoleRequest<'carryOut'>, job: Job, run: BatchR
         lastRevision: job.lastRevision,
         isUndoRevision: (revision) => runs.jobs.isUndoRevision(revision),
       })
-    : parseBatch(job.spec.batch).plan(context);
+    : parseBatch(job.spec.batch).plan({
+        ...context,
+        onLeaseRisk: isLeaseShared(job.spec.batch) ? undefined : refuseLockOut,
+      });
   const changes = omitConflicts(plan, ({ key }) => {
     if (!isUndo) throw new BadRequest('a destination key exists with a different value');
     skipped.push(key);

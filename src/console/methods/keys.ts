@@ -11,6 +11,7 @@ import { detectValueKind } from '../values.ts';
 import type { ConsoleResponse } from '../protocol.ts';
 import { requireUintField, type ConsoleRequest } from './request.ts';
 import { failFastWithoutLeader } from './cluster-health.ts';
+import { describeLockOut, LeaseOwnerCheck, type LeaseRisk } from '../../bulk/auth/lease-owners.ts';
 import { classifyLockKey } from '../../bulk/lock-key.ts';
 import { LeaseReuseChecker } from '../../bulk/undo.ts';
 
@@ -77,6 +78,15 @@ export async function handleSetExpiry(request: ConsoleRequest<'setExpiry'>): Pro
   return writeIfUnmodified(request, { ignoreValue: true });
 }
 
+/** @throws BadRequest if the owner of a lease could no longer renew it */
+export function refuseLockOut(risk: LeaseRisk): void {
+  if (risk.kind === 'locked-out')
+    throw new BadRequest(
+      `the key was not attached to the lease: without write permission for it, ${describeLockOut(risk.users)}`,
+      'takes-lease',
+    );
+}
+
 type WriteRequest = ConsoleRequest<'save' | 'setExpiry'>;
 
 async function writeIfUnmodified(
@@ -94,6 +104,8 @@ async function writeIfUnmodified(
       ? undefined
       : await client.call(Lease.leaseGrant, { TTL: requireUintField(params.ttl, 'the time') }, options);
   const lease = granted?.ID ?? (params.lease === undefined ? 0n : parseHexIdField(params.lease, 'the lease'));
+  if (granted === undefined && params.shareLease !== true)
+    refuseLockOut(await new LeaseOwnerCheck(createCaller(request)).assess(lease, name));
   const keepsLease = expected !== 0 && params.ttl === undefined && params.lease === undefined;
   let saved = false;
   let mayHaveLease = false;

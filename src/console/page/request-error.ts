@@ -23,3 +23,7 @@ export class ConsoleRequestError extends Error {
 /** Whether a request failed because the revision that it needs is compacted. */
 export const isCompactedError = (error: unknown): boolean =>
   error instanceof ConsoleRequestError && error.reason === 'compacted';
+
+/** Whether a write was refused because the owner of a lease could no longer renew it. The user may confirm it. */
+export const isLeaseTakenError = (error: unknown): boolean =>
+  error instanceof ConsoleRequestError && error.reason === 'takes-lease';

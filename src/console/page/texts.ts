@@ -241,8 +241,11 @@ export const englishTexts = {
   life: {
     label: 'Keep',
     kinds: { ever: 'until it is deleted', time: 'for a time', lease: 'as long as a lease' },
-    fields: { ever: '', time: 'Seconds', lease: 'Lease' },
-    noTime: 'The TTL must be at least 1 second.',
+    fields: { ever: '', time: 'Seconds, or 1h', lease: 'Lease' },
+    noTime: 'The TTL must be at least 1 second: a whole number of seconds, or a duration such as 90s or 1h30m.',
+    shared:
+      'With authentication, only users who may write all keys of a lease can renew it. Its owner needs write permission for this key too.',
+    share: 'Attach anyway',
     noLease: 'A lease is a hexadecimal number: see Leases & locks.',
   },
 
@@ -264,6 +267,8 @@ export const englishTexts = {
     revision: 'Revision',
     change: 'Change',
     put: 'written',
+    leaseChanged: 'written, lease changed',
+    lease: (before: string, after: string) => `Lease: ${before || 'none'} → ${after || 'none'}`,
     delete: 'deleted',
     size: 'Size',
     time: 'Time',
@@ -523,6 +528,10 @@ export const englishTexts = {
       leased: (n: number) => `Deletes ${plural(n, 'key')} with a live lease, which a running program may depend on.`,
       exists: (n: number) => `Skips ${plural(n, 'existing key')} with another value.`,
       losesLease: (n: number) => `Removes the lease of ${plural(n, 'key')}, which will then stay until deleted.`,
+      takesLease: (n: number) =>
+        `Attaches ${plural(n, 'key')} to a lease whose owner may not write the new name. If you continue, that user can no longer renew the lease, and all its keys and locks expire.`,
+      mayTakeLease: (n: number) =>
+        `Attaches ${plural(n, 'key')} to an existing lease. Its owner can renew it only with write permission for the new name, which could not be checked.`,
       storedAsEnv: (n: number) =>
         `Keeps ${plural(n, 'value')} matching the file read as .env. For Java's reading, use tsetcd import --format properties.`,
       hasLease: (n: number) =>

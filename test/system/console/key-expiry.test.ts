@@ -38,6 +38,20 @@ describe.skipIf(browserPath === undefined).each(kinds)("the console's Change TTL
     await fixture.expectNoProblems(opened);
   });
 
+  it('accepts a duration and Enter without a click, and the history names the new lease', async () => {
+    await fixture.client.put('typed', 'v');
+    const opened = await fixture.open('typed');
+    const dialog = await openDialog(opened.page);
+    await dialog.locator('input:focus').waitFor();
+    await opened.page.keyboard.type('1h');
+    await opened.page.keyboard.press('Enter');
+    await dialog.waitFor({ state: 'detached' });
+    expect(await fetchTtl('typed')).toBe(3600);
+    await opened.page.getByText('History', { exact: true }).click();
+    await opened.page.getByText('lease changed').waitFor();
+    await fixture.expectNoProblems(opened);
+  });
+
   it('shows a concurrent change first, and neither writes nor leaves a lease until it is confirmed', async () => {
     const { client } = fixture;
     await client.put('config', 'mine');

@@ -41,12 +41,13 @@ export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps
   // An interrupted batch can be finished or undone later.
   useEffect(() => () => markBatchDialogClosed(id), []);
   const batch = (overwrite: boolean): CopyMoveBatch => ({ what, from, to, one, overwrite });
-  const carryOut = async ({ revision }: BatchPlan, overwrite: boolean, back = false): Promise<void> => {
+  const carryOut = async ({ revision, notes }: BatchPlan, overwrite: boolean, back = false): Promise<void> => {
+    const confirmed = { ...batch(overwrite), shareLease: notes.takesLease !== undefined };
     setReturning(back);
-    const end = await run({ batch: batch(overwrite), revision, back });
+    const end = await run({ batch: confirmed, revision, back });
     if (end?.end !== true || end.lost > 0) return;
     if (back) onClose(undefined);
-    else onClose(to, { id, batch: batch(overwrite), revision, state: 'done', done: end.done });
+    else onClose(to, { id, batch: confirmed, revision, state: 'done', done: end.done });
   };
   /** Plans the change. A single key is copied immediately if there is no conflict and nothing to note. */
   const planBatch = async (overwrite: boolean): Promise<void> => {
@@ -113,6 +114,7 @@ export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps
           close={writing ? t.batch.stop : begun ? t.close : t.cancel}
           onClose={close}
           submit={isOver || isForgotten ? undefined : planning ? t.edit.checking : writing ? progress : next}
+          danger={plan?.notes.takesLease !== undefined}
           disabled={busy || to === '' || to === from}
         >
           {plan !== undefined && plan.conflicts > 0 && (

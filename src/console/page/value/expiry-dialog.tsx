@@ -6,6 +6,7 @@ import { callConsoleApi } from '../api-client.ts';
 import { toDisplayString } from '../bytes.ts';
 import { Dialog, ErrorNotice, Notice, useAction, useUnmountSignal } from '../components.tsx';
 import { Form, FormFooter } from '../controls.tsx';
+import { isLeaseTakenError } from '../request-error.ts';
 import { t } from '../texts.ts';
 import { DiffView } from './diff-view.tsx';
 import { type KeyExpiry, KeyExpiryFields, parseKeyExpiry } from './key-expiry-fields.tsx';
@@ -22,10 +23,13 @@ export function ExpiryDialog({ pair, onClose }: ExpiryDialogProps): JSX.Element 
   const [life, setLife] = useState<KeyExpiry>({ kind: 'time', text: '' });
   const { isBusy, error, attempt } = useAction();
   const unmounted = useUnmountSignal();
-  const save = async ({ key, modRevision }: JsonKeyValue): Promise<void> => {
+  /** The choice that was last sent. A confirmation applies only to that. */
+  const [sent, setSent] = useState<KeyExpiry>();
+  const save = async ({ key, modRevision }: JsonKeyValue, shareLease = false): Promise<void> => {
+    setSent(life);
     const answer = await callConsoleApi(
       'setExpiry',
-      { key, expected: modRevision, ...parseKeyExpiry(life) },
+      { key, expected: modRevision, ...parseKeyExpiry(life), shareLease },
       unmounted,
     );
     if (answer.saved) return onClose();
@@ -40,6 +44,7 @@ export function ExpiryDialog({ pair, onClose }: ExpiryDialogProps): JSX.Element 
         {isChanged && (
           <>
             <Notice kind="bad">{t.expiry.conflict(current.modRevision)}</Notice>
+            {current.lease !== pair.lease && <p>{t.history.lease(pair.lease, current.lease)}</p>}
             <DiffView name={pair.key} before={pair.value} after={current.value} />
           </>
         )}
@@ -49,7 +54,7 @@ export function ExpiryDialog({ pair, onClose }: ExpiryDialogProps): JSX.Element 
           <>
             <p>{current.lease === '' ? t.expiry.unleased : t.expiry.leased(current.lease)}</p>
             <div class="bar">
-              <KeyExpiryFields life={life} onChange={setLife} />
+              <KeyExpiryFields life={life} onChange={setLife} autoFocus />
             </div>
           </>
         )}
@@ -60,7 +65,13 @@ export function ExpiryDialog({ pair, onClose }: ExpiryDialogProps): JSX.Element 
           submit={current === undefined ? undefined : isChanged ? t.expiry.saveAnyway : t.edit.save}
           danger={isChanged}
           disabled={isBusy}
-        />
+        >
+          {isLeaseTakenError(error) && sent === life && current !== undefined && (
+            <button type="button" class="danger" disabled={isBusy} onClick={() => attempt(() => save(current, true))}>
+              {t.life.share}
+            </button>
+          )}
+        </FormFooter>
       </Form>
     </Dialog>
   );

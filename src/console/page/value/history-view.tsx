@@ -30,6 +30,9 @@ async function fetchVersionValue(name: JsonBytes, { type, value, revision }: Key
   return pair.value;
 }
 
+const changesLease = (version: KeyHistoryVersion, earlier: KeyHistoryVersion | undefined): boolean =>
+  version.type === 'put' && earlier?.type === 'put' && earlier.lease !== version.lease;
+
 export function HistoryView({ name, now, readOnly, onRestored }: HistoryViewProps): JSX.Element {
   const { value: found, error } = usePolling(
     (signal) => callConsoleApi('history', { key: name }, signal),
@@ -80,7 +83,13 @@ export function HistoryView({ name, now, readOnly, onRestored }: HistoryViewProp
                     </button>{' '}
                     {isNow && <span class="badge">{t.history.current}</span>}
                   </td>
-                  <td>{type === 'put' ? t.history.put : t.history.delete}</td>
+                  <td>
+                    {type === 'delete'
+                      ? t.history.delete
+                      : changesLease(version, versions[at + 1])
+                        ? t.history.leaseChanged
+                        : t.history.put}
+                  </td>
                   <td>{type === 'put' ? formatByteSize(size) : ''}</td>
                   <td>{formatRevisionTime(revision, version.time)}</td>
                   {hasUsers && (
@@ -143,6 +152,7 @@ function VersionChange({
   return (
     <>
       {earlier === undefined && <p class="quiet">{t.history.first}</p>}
+      {changesLease(version, earlier) && <p>{t.history.lease(earlier?.lease ?? '', version.lease)}</p>}
       <Loaded load={load}>{(values) => <DiffView name={name} {...values} />}</Loaded>
     </>
   );

@@ -1,12 +1,13 @@
 /** Asks how long a key is kept: until it is deleted, for a time, or as long as a lease. */
 import type { JSX } from 'preact';
+import { parseDuration } from '../../../base/duration.ts';
 import type { ConsoleParams } from '../../protocol.ts';
 import { Input, Select } from '../controls.tsx';
 import { t } from '../texts.ts';
 
 export interface KeyExpiry {
   readonly kind: keyof typeof t.life.kinds;
-  /** Seconds or the id of a lease, as typed. */
+  /** Seconds, a duration or the id of a lease, as typed. */
   readonly text: string;
 }
 
@@ -17,7 +18,8 @@ export function parseKeyExpiry({ kind, text }: KeyExpiry): Pick<ConsoleParams<'s
     if (!/^[0-9a-f]{1,16}$/i.test(text.trim())) throw new Error(t.life.noLease);
     return { lease: text.trim() };
   }
-  const ttl = Number(text);
+  const durationMs = parseDuration(text.trim());
+  const ttl = durationMs === undefined ? Number(text) : durationMs / 1000;
   if (!Number.isSafeInteger(ttl) || ttl < 1) throw new Error(t.life.noTime);
   return { ttl };
 }
@@ -25,7 +27,9 @@ export function parseKeyExpiry({ kind, text }: KeyExpiry): Pick<ConsoleParams<'s
 export function KeyExpiryFields({
   life,
   onChange,
+  autoFocus = false,
 }: {
+  autoFocus?: boolean;
   life: KeyExpiry;
   onChange: (life: KeyExpiry) => void;
 }): JSX.Element {
@@ -44,9 +48,11 @@ export function KeyExpiryFields({
           aria-label={t.life.fields[life.kind]}
           placeholder={t.life.fields[life.kind]}
           value={life.text}
+          autoFocus={autoFocus}
           onInput={(text) => onChange({ ...life, text })}
         />
       )}
+      {life.kind === 'lease' && <span class="quiet">{t.life.shared}</span>}
     </>
   );
 }

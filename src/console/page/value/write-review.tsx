@@ -12,7 +12,7 @@ import { findJsonSyntaxError, languageByName } from './value-layout.ts';
 import { callConsoleApi } from '../api-client.ts';
 import { ErrorNotice, EscapedBytes, Notice, useAction, useUnmountSignal } from '../components.tsx';
 import { t } from '../texts.ts';
-import { ConsoleRequestError } from '../request-error.ts';
+import { ConsoleRequestError, isLeaseTakenError } from '../request-error.ts';
 
 export interface WriteReviewProps {
   readonly name: JsonBytes;
@@ -66,9 +66,9 @@ export function WriteReview({
   useLayoutEffect(() => {
     if (!isBusy) (theirs === undefined ? saveButton : diff).current?.focus({ preventScroll: true });
   }, [isBusy, theirs]);
-  const save = async (): Promise<void> => {
+  const save = async (shareLease = false): Promise<void> => {
     onSent?.(true);
-    const question = { key: name, value, expected: there?.modRevision ?? 0, ...life };
+    const question = { key: name, value, expected: there?.modRevision ?? 0, ...life, shareLease };
     const { saved, pair } = await callConsoleApi('save', question, unmounted).catch((problem: unknown) => {
       if (!(problem instanceof ConsoleRequestError) || !problem.mayBeDone) onSent?.(false);
       throw problem;
@@ -118,6 +118,11 @@ export function WriteReview({
             {t.edit.back}
           </button>
         )}
+        {isLeaseTakenError(error) && (
+          <button type="button" class="danger" disabled={isBusy} onClick={() => attempt(() => save(true))}>
+            {t.life.share}
+          </button>
+        )}
         {isMergeable && (
           <button type="button" class="primary" onClick={() => onMerge(other)}>
             {t.edit.merge}
@@ -128,7 +133,7 @@ export function WriteReview({
           ref={saveButton}
           class={theirs === undefined ? 'primary' : 'danger'}
           disabled={isBusy}
-          onClick={() => attempt(save)}
+          onClick={() => attempt(() => save())}
         >
           {saveText(theirs)}
         </button>

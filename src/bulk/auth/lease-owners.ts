@@ -1,0 +1,109 @@
+/**
+ * Finds out whether attaching a key to a lease takes that lease from its owner. With authentication, only a user who may
+ * write all keys of a lease can renew it. The cluster records no owner, so it may be any such user.
+ */
+import { type Permission, Permission_Type } from '../../api/gen/authpb.ts';
+import { Auth, Lease } from '../../api/gen/methods.ts';
+import { Code, RpcError } from '../../api/status.ts';
+import { compareBytes, emptyBytes, equalBytes } from '../../base/bytes.ts';
+import { toStoreKeyRange } from '../../store/key-ranges.ts';
+import { mapWithConcurrency } from '../map-concurrently.ts';
+import type { RpcCaller } from '../txn-splitter.ts';
+
+const callsMax = 8;
+
+/** `locked-out`: these users could no longer renew the lease. `unknown`: the roles or the lease cannot be read. */
+export type LeaseRisk =
+  | { readonly kind: 'none' | 'unknown' }
+  | { readonly kind: 'locked-out'; readonly users: readonly string[] };
+
+/** A user without the root role. */
+interface LimitedUser {
+  readonly name: string;
+  readonly writable: readonly Permission[];
+}
+
+interface AuthFacts {
+  /** Empty if authentication is disabled. */
+  readonly users: readonly LimitedUser[];
+  /** False for etcd 3.4, which does not say whether authentication is enabled. */
+  readonly isCertain: boolean;
+}
+
+function covers({ key: start, rangeEnd }: Permission, key: Uint8Array): boolean {
+  const { end } = toStoreKeyRange(start, rangeEnd);
+  if (end === undefined) return equalBytes(start, key);
+  return compareBytes(start, key) <= 0 && (end.length === 0 || compareBytes(key, end) < 0);
+}
+
+/** Reads the roles and each lease at most once, so use one instance for one operation. */
+export class LeaseOwnerCheck {
+  readonly #caller: RpcCaller;
+  readonly #namespace: Uint8Array;
+  #facts: Promise<AuthFacts | undefined> | undefined;
+  readonly #renewers = new Map<bigint, readonly LimitedUser[] | undefined>();
+
+  /** @param namespace  the prefix that `caller` adds to keys, but not to permissions */
+  constructor(caller: RpcCaller, namespace: Uint8Array = emptyBytes) {
+    this.#caller = caller;
+    this.#namespace = namespace;
+  }
+
+  /** @param present  a key that is known to have the lease; it often makes reading the others unnecessary */
+  async assess(lease: bigint, key: Uint8Array, present?: Uint8Array): Promise<LeaseRisk> {
+    if (lease === 0n) return { kind: 'none' };
+    const facts = await (this.#facts ??= readAuthFacts(this.#caller).catch(() => undefined));
+    if (facts === undefined) return { kind: 'unknown' };
+    const isExcluded = (user: LimitedUser): boolean =>
+      (present === undefined || this.#mayWrite(user, present)) && !this.#mayWrite(user, key);
+    if (!facts.users.some(isExcluded)) return { kind: 'none' };
+    if (!this.#renewers.has(lease)) this.#renewers.set(lease, await this.#findRenewers(lease, facts.users));
+    const users = this.#renewers.get(lease)?.filter(isExcluded);
+    if (users?.length === 0) return { kind: 'none' };
+    if (users === undefined || !facts.isCertain) return { kind: 'unknown' };
+    return { kind: 'locked-out', users: users.map(({ name }) => name) };
+  }
+
+  #mayWrite({ writable }: LimitedUser, key: Uint8Array): boolean {
+    const stored = this.#namespace.length === 0 ? key : Buffer.concat([this.#namespace, key]);
+    return writable.some((permission) => covers(permission, stored));
+  }
+
+  /** Returns undefined if the lease cannot be read, or has no key that would hint at its owner. */
+  async #findRenewers(ID: bigint, users: readonly LimitedUser[]): Promise<readonly LimitedUser[] | undefined> {
+    const found = await this.#caller.call(Lease.leaseTimeToLive, { ID, keys: true }).catch(() => undefined);
+    if (found !== undefined && found.TTL < 0) return [];
+    if (found === undefined || found.keys.length === 0) return undefined;
+    return users.filter((user) => found.keys.every((key) => this.#mayWrite(user, key)));
+  }
+}
+
+async function readAuthFacts(caller: RpcCaller): Promise<AuthFacts> {
+  const status = await caller.call(Auth.authStatus, {}).catch((error: unknown) => {
+    if (error instanceof RpcError && error.code === Code.Unimplemented) return undefined;
+    throw error;
+  });
+  if (status?.enabled === false) return { users: [], isCertain: true };
+  const all = await mapWithConcurrency((await caller.call(Auth.userList, {})).users, callsMax, async (name) => ({
+    name,
+    roles: (await caller.call(Auth.userGet, { name })).roles,
+  }));
+  const limited = all.filter(({ roles }) => !roles.includes('root'));
+  const grants = new Map(
+    await mapWithConcurrency([...new Set(limited.flatMap(({ roles }) => roles))], callsMax, async (role) => {
+      const { perm } = await caller.call(Auth.roleGet, { role });
+      return [role, perm.filter(({ permType }) => permType !== Permission_Type.READ)] as const;
+    }),
+  );
+  return {
+    users: limited.map(({ name, roles }) => ({ name, writable: roles.flatMap((role) => grants.get(role) ?? []) })),
+    isCertain: status !== undefined,
+  };
+}
+
+/** Completes "with the same lease, …". */
+export function describeLockOut(users: readonly string[]): string {
+  const more = users.length > 3 ? ` and ${users.length - 3} more` : '';
+  const names = users.slice(0, 3).map((name) => JSON.stringify(name));
+  return `the user${users.length > 1 ? 's' : ''} ${names.join(', ')}${more} could no longer renew the lease, and all its keys would expire`;
+}
