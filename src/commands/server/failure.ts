@@ -106,7 +106,12 @@ export function startupFailure(log: HostLog, error: unknown, called: string, adv
       {
         error: formatListenError(error),
         ...(taken === undefined ? {} : { reason: 'addressInUse', detail: taken }),
-        ...(called !== 'etcd' && (error as NodeJS.ErrnoException).code === 'EADDRNOTAVAIL' ? { detail: 'this machine does not have that address. If it has changed, see docs/runbooks/change-addresses.md' } : {}),
+        ...(called !== 'etcd' && (error as NodeJS.ErrnoException).code === 'EADDRNOTAVAIL'
+          ? {
+              detail:
+                'this machine does not have that address. If it has changed, see docs/runbooks/change-addresses.md',
+            }
+          : {}),
       },
     );
     if (taken !== undefined && isatty(2)) process.stderr.write(`\n${taken}\n`);
