@@ -5,8 +5,7 @@
 import { type Permission, Permission_Type } from '../../api/gen/authpb.ts';
 import { Auth, Lease } from '../../api/gen/methods.ts';
 import { Code, RpcError } from '../../api/status.ts';
-import { compareBytes, emptyBytes, equalBytes } from '../../base/bytes.ts';
-import { toStoreKeyRange } from '../../store/key-ranges.ts';
+import { compareBytes, emptyBytes, equalBytes, isUnboundedRangeEnd } from '../../base/bytes.ts';
 import { mapWithConcurrency } from '../map-concurrently.ts';
 import type { RpcCaller } from '../txn-splitter.ts';
 
@@ -31,9 +30,8 @@ interface AuthFacts {
 }
 
 function covers({ key: start, rangeEnd }: Permission, key: Uint8Array): boolean {
-  const { end } = toStoreKeyRange(start, rangeEnd);
-  if (end === undefined) return equalBytes(start, key);
-  return compareBytes(start, key) <= 0 && (end.length === 0 || compareBytes(key, end) < 0);
+  if (rangeEnd.length === 0) return equalBytes(start, key);
+  return compareBytes(start, key) <= 0 && (isUnboundedRangeEnd(rangeEnd) || compareBytes(key, rangeEnd) < 0);
 }
 
 /** Reads the roles and each lease at most once, so use one instance for one operation. */

@@ -78,7 +78,7 @@ async function refuseOldPeers(
       throw new BootstrapError(
         `the member at ${urls[i]} runs etcd ${version}, which cannot run in one cluster with tsetcd. The data directory is unchanged: ` +
           'start etcd on it again, and upgrade the cluster to 3.6. Or stop all members, and then start them all with tsetcd ' +
-          '(or convert each with `tsetcd util migrate-from-etcd --data-dir DIR --whole-cluster`)',
+          '(or convert each with `tsetcd util migrate-from-etcd --data-dir DIR --to NEW --whole-cluster`)',
         { reason: 'clusterTooOld' },
       );
 }

@@ -11,7 +11,7 @@ import type { CommandPath, FlagSpec } from '../../../src/commands/cli/spec.ts';
 import { loadRootCommand } from '../../../src/commands/command-table.ts';
 import { etcdutlGlobalFlags, etcdutlRootCommand } from '../../../src/commands/util-commands.ts';
 import { repoRoot } from '../../support/member.ts';
-import { listMessages, moreFlags } from '../../support/source-messages.ts';
+import { listMessages, moreFlags } from './source-messages.ts';
 
 const root = await loadRootCommand();
 /** Flags of `server` that select what it does, and are not settings. */

@@ -1,6 +1,5 @@
 /** Asks how long a key is kept: until it is deleted, for a time, or as long as a lease. */
 import type { JSX } from 'preact';
-import { parseDuration } from '../../../base/duration.ts';
 import type { ConsoleParams } from '../../protocol.ts';
 import { Input, Select } from '../controls.tsx';
 import { t } from '../texts.ts';
@@ -18,8 +17,8 @@ export function parseKeyExpiry({ kind, text }: KeyExpiry): Pick<ConsoleParams<'s
     if (!/^[0-9a-f]{1,16}$/i.test(text.trim())) throw new Error(t.life.noLease);
     return { lease: text.trim() };
   }
-  const durationMs = parseDuration(text.trim());
-  const ttl = durationMs === undefined ? Number(text) : durationMs / 1000;
+  const [duration, hours = 0, minutes = 0, seconds = 0] = /^(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?$/.exec(text.trim()) ?? [];
+  const ttl = duration === undefined ? Number(text) : 3600 * Number(hours) + 60 * Number(minutes) + Number(seconds);
   if (!Number.isSafeInteger(ttl) || ttl < 1) throw new Error(t.life.noTime);
   return { ttl };
 }
