@@ -229,7 +229,8 @@ describe('HttpTransport', () => {
     await until('the failure', () => events.some(([, id]) => id === third));
     transport.addPeer(third, urls);
     send(third);
-    await until('the message', () => asked.length === 1);
+    await until('the message and a probe', () => asked.length >= 2);
+    expect(new Set(asked)).toEqual(new Set(['/raft', '/raft/probing']));
     // Updating an unknown peer does not add it.
     transport.updatePeer(77n, urls);
     expect(transport.knows(77n)).toBe(false);

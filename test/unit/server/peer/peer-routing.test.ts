@@ -51,6 +51,7 @@ beforeEach(() => {
   [posts, probes, dials, closed, unreachable, received] = [[], [], [], 0, [], []];
   const client = {
     url: 'http://b:1',
+    urls: ['http://b:1'],
     request: ({ path }: { path: string }, done: (typeof posts)[0]['done']) => {
       const post = { path, cancelled: false, done };
       (path === '/raft/probing' ? probes : posts).push(post);
