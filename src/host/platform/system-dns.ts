@@ -118,4 +118,6 @@ const dnsErrorTexts: ReadonlyMap<string, string> = new Map([
   ['ESERVFAIL', 'server misbehaving'],
   ['EREFUSED', 'server misbehaving'],
   ['ECONNREFUSED', 'no name server answers'],
+  // After a refused connection, Node replaces its resolver, which ends the other queries with this code.
+  ['EDESTRUCTION', 'no name server answers'],
 ]);
