@@ -1,7 +1,7 @@
 // Installs the third-party programs that tests run against tsetcd into .cache/reference. Skips those already installed.
-// - With Go: etcd, etcdctl, etcdutl and benchmark 3.7.5, our own clientv3 programs, h2spec, age, and versitygw (an S3
-//   server).
-// - With Python: python-etcd3 and etcd3gw. With Java and Maven: jetcd.
+// - With Go: etcd, etcdctl, etcdutl and benchmark 3.7.5, our own clientv3 programs, h2spec, age, versitygw (an S3
+//   server), and kubectl's parsers.
+// - With Python: python-etcd3, etcd3gw and PyYAML. With Java and Maven: jetcd.
 // - etcdctl 3.5.1, and the npm package etcd3.
 // - For tests of the client library and of migration: etcd 3.5 and 3.6 (with Go), and Debian 12's etcd 3.4.
 // The argument "rust" adds a program that uses the etcd-client crate, which takes minutes to build.
@@ -110,6 +110,13 @@ function h2spec() {
   return undefined;
 }
 
+/** Installs the YAML and JSONPath libraries of Helm and kubectl, as one program. */
+function consumers() {
+  // Go's cache makes this quick, and notices a changed source.
+  if (has('go', ['version'])) run('go', ['install', '.'], { cwd: join(top, 'test/tools/consumers'), env: goEnv });
+  return undefined;
+}
+
 /** Installs the tools for backup tests: a directory-backed S3 server, and the file encryption tool age. */
 function forBackups() {
   if (!has('go', ['version'])) return 'go is missing: backups to a bucket, and age beside them, are not tested';
@@ -132,6 +139,7 @@ function pythonPackages(name, requirements) {
 function python() {
   if (!has('python3')) return 'python3 is missing: its clients are skipped, and so is moto, which speaks S3';
   pythonPackages('python', join(top, 'test/system/clients/python/requirements.txt'));
+  pythonPackages('pyyaml', join(top, 'test/tools/consumers/requirements.txt'));
   pythonPackages('moto', join(top, 'test/tools/s3/requirements.txt'));
   const server = join(bin, 'moto_server');
   rmSync(server, { force: true });
@@ -188,6 +196,7 @@ for (const step of [
   debianEtcd,
   etcdTests,
   h2spec,
+  consumers,
   forBackups,
   python,
   java,

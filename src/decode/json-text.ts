@@ -65,9 +65,10 @@ function toJsonTree(content: unknown, depth: number): JsonTree {
 /**
  * Writes decoded content as one line of JSON. Accepts objects, maps and integers of any size. NaN and the infinities
  * are written as strings.
+ * @param dialect  `yaml` is for `jsonToYaml`: NaN, the infinities, and keys that are numbers or booleans keep their types
  * @throws ProtoDecodeError
  */
-export function stringifyDecodedJson(content: unknown): string {
+export function stringifyDecodedJson(content: unknown, dialect: 'json' | 'yaml' = 'json'): string {
   const around: object[] = [];
   const within = (o: object, write: () => string): string => {
     if (around.length > depthMax) throw new ProtoDecodeError('the value is nested too deeply');
@@ -81,15 +82,16 @@ export function stringifyDecodedJson(content: unknown): string {
     if (Array.isArray(v)) return within(v, () => `[${v.map(json).join(',')}]`);
     if (typeof v === 'object' && v !== null) {
       const fields = v instanceof Map ? [...(v as Map<unknown, unknown>)] : Object.entries(v);
-      return within(
-        v,
-        () => `{${fields.map(([name, item]) => `${JSON.stringify(nameOf(name))}:${json(item)}`).join(',')}}`,
-      );
+      return within(v, () => `{${fields.map(([name, item]) => `${formatName(name)}:${json(item)}`).join(',')}}`);
     }
     if (typeof v === 'bigint') return String(v);
-    if (typeof v === 'number' && !Number.isFinite(v)) return `"${v}"`;
+    if (typeof v === 'number' && !Number.isFinite(v))
+      return dialect === 'json' ? `"${v}"` : Number.isNaN(v) ? '.nan' : v < 0 ? '-.inf' : '.inf';
     return Object.is(v, -0) ? '-0' : (JSON.stringify(v) ?? 'null');
   };
-  const nameOf = (name: unknown): string => (typeof name === 'object' && name !== null ? json(name) : String(name));
+  const formatName = (name: unknown): string => {
+    if (typeof name === 'object' && name !== null) return JSON.stringify(json(name));
+    return dialect === 'yaml' ? json(name) : JSON.stringify(String(name));
+  };
   return json(content);
 }

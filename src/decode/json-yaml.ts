@@ -1,45 +1,40 @@
 /**
- * Converts JSON to YAML token by token: numbers keep all their digits, and the beginning of a long
- * text can be shown early.
+ * The YAML writer. It converts JSON token by token: numbers keep all their digits, and the beginning of a long text can
+ * be shown early. Tokens without quotes are copied, so the input may also have `.nan`, or a number as a key.
  */
 import { skipJsonWhitespace, isJsonCloseBracket, isJsonOpenBracket, jsonTokenEnd } from './json-layout.ts';
+import { doubleQuote, formatYamlKey, formatYamlString } from './yaml-scalar.ts';
 
 const [comma, quote, brace] = [0x2c, 0x22, 0x7b];
 
-/** Strings that need no quotes in any version of YAML. */
-const plainScalar = /^[A-Za-z_/](?:[\w./@-]|:(?=\S)| (?=\S))*$/;
-const reservedWords = /^(?:y|n|yes|no|on|off|true|false|null)$/i;
-/** Characters that YAML parsers disagree on: they may count as line breaks, whitespace or errors. */
-const unusual = /[\u007f-\u00a0\u2028\u2029\ufeff\ufffe\uffff]/g;
-/**
- * Strings that a YAML block can hold: no control characters except tabs, and no whitespace or empty
- * line at the beginning.
- */
-const block = /^[^\s\u0000-\u001f][^\u0000-\u0008\u000b-\u001f]*[^\s\u0000-\u001f]\n?$/;
 /** Longest key that YAML accepts without the explicit mark `?`, in characters. */
-const nameMax = 1_000;
+const nameMax = 1024;
 
-function quoted(text: string): string {
-  return JSON.stringify(text).replace(unusual, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`);
-}
+/** Selects strings that get double quotes even if YAML needs none. */
+export type QuoteRule = (text: string) => boolean;
 
 function parseStringToken(token: string): string {
   return token.includes('\\') ? (JSON.parse(token) as string) : token.slice(1, -1);
 }
 
-function scalar(token: string, indent: string): string {
-  if (token.charCodeAt(0) !== quote) return token;
-  const text = parseStringToken(token);
-  if (plainScalar.test(text) && !reservedWords.test(text)) return text;
-  if (!text.includes('\n') || !block.test(text) || text.search(unusual) >= 0) return quoted(text);
-  const lines = text.replace(/\n$/, '').replaceAll(/\n(?=[^\n])/g, `\n${indent}`);
-  return `|${text.endsWith('\n') ? '' : '-'}\n${indent}${lines}`;
+/** YAML 1.1 reads an exponent only after a point, and with a sign. */
+function formatLiteral(token: string): string {
+  const [, digits, fraction = '.0', sign, exponent] = /^(-?\d+)(\.\d+)?e([-+]?)(\d+)$/i.exec(token) ?? [];
+  return digits === undefined ? token : `${digits}${fraction}e${sign || '+'}${exponent}`;
 }
 
-function nameText(token: string): string {
+function formatScalar(token: string, indent: string, isQuoted: QuoteRule | undefined): string {
+  if (token.charCodeAt(0) !== quote) return formatLiteral(token);
   const text = parseStringToken(token);
-  const name = plainScalar.test(text) && !reservedWords.test(text) ? text : quoted(text);
-  return name.length > nameMax ? `? ${name}\n` : name;
+  return isQuoted?.(text) === true ? doubleQuote(text) : formatYamlString(text, indent);
+}
+
+/** A key with its colon. */
+function formatName(token: string, indent: string, isQuoted: QuoteRule | undefined): string {
+  if (token.charCodeAt(0) !== quote) return `${formatLiteral(token)}:`;
+  const text = parseStringToken(token);
+  const name = isQuoted?.(text) === true ? doubleQuote(text) : formatYamlKey(text, indent === '');
+  return name.length > nameMax ? `? ${name}\n${indent}:` : `${name}:`;
 }
 
 interface Collection {
@@ -48,8 +43,13 @@ interface Collection {
   readonly indent: string;
 }
 
+/** A JSON text as YAML, with a final newline. */
+export function jsonToYaml(json: string, isQuoted?: QuoteRule): string {
+  return [...jsonToYamlChunks(json, Infinity, isQuoted)].join('');
+}
+
 /** A JSON text as YAML, in pieces of whole lines, each at least `length` long. */
-export function* jsonToYamlChunks(json: string, length: number): Generator<string, void> {
+export function* jsonToYamlChunks(json: string, length: number, isQuoted?: QuoteRule): Generator<string, void> {
   const around: Collection[] = [];
   let out = '';
   /** Whether the next item is written on the current line, after the `- ` of the enclosing list. */
@@ -72,8 +72,7 @@ export function* jsonToYamlChunks(json: string, length: number): Generator<strin
       }
       inline = false;
       if (inner.isMap) {
-        const name = nameText(json.slice(at, end));
-        out += name.endsWith('\n') ? `${name}${inner.indent}:` : `${name}:`;
+        out += formatName(json.slice(at, end), inner.indent, isQuoted);
         // Skip the colon and move to the value.
         at = skipJsonWhitespace(json, skipJsonWhitespace(json, end) + 1);
         end = jsonTokenEnd(json, at);
@@ -83,7 +82,7 @@ export function* jsonToYamlChunks(json: string, length: number): Generator<strin
     const indent = inner === undefined ? '' : `${inner.indent}  `;
     const content = isJsonOpenBracket(first) ? skipJsonWhitespace(json, end) : 0;
     if (!isJsonOpenBracket(first))
-      out += `${inner === undefined ? '' : ' '}${scalar(json.slice(at, end), indent === '' ? '  ' : indent)}`;
+      out += `${inner === undefined ? '' : ' '}${formatScalar(json.slice(at, end), indent, isQuoted)}`;
     else if (isJsonCloseBracket(json.charCodeAt(content))) {
       out += `${inner === undefined ? '' : ' '}${first === brace ? '{}' : '[]'}`;
       end = content + 1;

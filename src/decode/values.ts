@@ -12,6 +12,7 @@ import {
   jsonTokenEnd,
 } from './json-layout.ts';
 import { validateJson, stringifyDecodedJson } from './json-text.ts';
+import { jsonToYaml } from './json-yaml.ts';
 import {
   decodeKubernetes,
   type KubernetesEncryptionInfo,
@@ -20,7 +21,7 @@ import {
 } from './kubernetes.ts';
 import { decodeMsgpack } from './msgpack.ts';
 import { createProtoDecoder } from './proto.ts';
-import { parseYaml, formatAsYaml } from './yaml-text.ts';
+import { fingerprintYaml, parseYaml } from './yaml-text.ts';
 import type { ProtoImportReader } from './proto-schema.ts';
 
 export { ProtoSchemaError } from './proto-schema.ts';
@@ -36,8 +37,10 @@ export interface DecodedValue {
   readonly form: Exclude<ValueFormat, 'auto'> | 'encrypted';
   /** One line of JSON, with all digits of its numbers and its fields in order. */
   json(): string;
-  /** The value in human-readable form. A text value is unchanged; a decoded binary value has no final newline. */
+  /** The value in human-readable form. A text value is unchanged; a decoded binary value lacks its final newline. */
   text(): string;
+  /** Equal for two values that differ only in layout. Absent if `json` tells that. */
+  fingerprint?(): string;
 }
 
 /** @throws ProtoDecodeError if the value does not have this format */
@@ -93,7 +96,7 @@ function checkDepth(json: string): string {
 
 function structure(form: DecodedValue['form'], content: unknown): DecodedValue {
   const line = checkDepth(stringifyDecodedJson(content));
-  return { form, json: () => line, text: () => formatAsYaml(content).trimEnd() };
+  return { form, json: () => line, text: () => jsonToYaml(stringifyDecodedJson(content, 'yaml')).slice(0, -1) };
 }
 
 /**
@@ -159,7 +162,7 @@ function json(value: Uint8Array): DecodedValue {
 function yaml(value: Uint8Array): DecodedValue {
   const all = decodeUtf8(value);
   const content = checkDepth(stringifyDecodedJson(parseYaml(all)));
-  return { form: 'yaml', json: () => content, text: () => all };
+  return { form: 'yaml', json: () => content, text: () => all, fingerprint: () => fingerprintYaml(all) };
 }
 
 /** Larger values, in bytes, are not parsed just to recognise their format. */

@@ -1,6 +1,7 @@
 /** Converts parsed YAML to maps, lists and scalars, in time linear in the size of the result. */
-import { type Document, isAlias, isMap, isPair, isScalar, isSeq, type Pair } from 'yaml';
+import { type Document, isAlias, isCollection, isMap, isPair, isScalar, isSeq, type Pair, type Scalar } from 'yaml';
 import { ProtoDecodeError } from '../api/proto-io.ts';
+import { hasImplicitType } from './yaml-scalar.ts';
 
 /** Deepest nesting that is accepted. */
 const depthMax = 500;
@@ -9,15 +10,26 @@ const aliasCharsMax = 16 * 1024 * 1024;
 /** Number of characters that each value counts towards `aliasCharsMax`, in addition to its content. */
 const valueChars = 8;
 
+/** Everything by which a parser can tell two scalars apart. The `source` of a string has no quotes or escapes. */
+function fingerprintScalar({ tag, type, value, source = '' }: Scalar): string {
+  const isImplicit = tag === undefined && type === 'PLAIN' && hasImplicitType(source);
+  return JSON.stringify([tag, typeof value, isImplicit, source]);
+}
+
 export class YamlConverter {
   readonly #text: string;
+  readonly #isFingerprint: boolean;
   readonly #anchors = new Map<string, { readonly content: unknown; readonly chars: number }>();
   #chars = 0;
   #aliasChars = 0;
 
-  /** @param text  the source of the documents, for line numbers */
-  constructor(text: string) {
+  /**
+   * @param text  the source of the documents, for line numbers
+   * @param mode  `fingerprint` keeps tags, and replaces each scalar by a description of how it was written
+   */
+  constructor(text: string, mode: 'content' | 'fingerprint') {
     this.#text = text;
+    this.#isFingerprint = mode === 'fingerprint';
   }
 
   /** @throws ProtoDecodeError */
@@ -50,10 +62,15 @@ export class YamlConverter {
     if (isScalar(node)) {
       // JSON has no dates or bytes, so these stay as they were written.
       content = node.value instanceof Date || node.value instanceof Uint8Array ? node.source : node.value;
+      if (this.#isFingerprint && typeof content !== 'symbol') content = fingerprintScalar(node);
       this.#chars += node.source?.length ?? 0;
     } else if (isSeq(node)) content = node.items.map((item) => this.#content(item, depth + 1));
     else if (isMap(node)) content = this.#map(node.items, depth + 1);
     else if (isPair(node)) content = this.#map([node], depth + 1);
+    if (this.#isFingerprint && isCollection(node) && node.tag !== undefined) {
+      if (content instanceof Map) content.set('tag', node.tag);
+      else (content as unknown[]).push(node.tag);
+    }
     const name = (node as { readonly anchor?: string } | null)?.anchor;
     if (name !== undefined) this.#anchors.set(name, { content, chars: this.#chars - before });
     return content;

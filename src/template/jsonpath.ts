@@ -6,6 +6,7 @@ import { ExpressionScanner } from './scanner.ts';
 import type { JsonTree } from '../decode/json-text.ts';
 import { compareJsonTrees, type OutputTemplate, formatJsonTree } from './output-template.ts';
 import { OperationError } from '../base/operation-error.ts';
+import { bytesToArgument } from '../base/text/quote.ts';
 
 type Step =
   | { readonly kind: 'fields'; readonly names: readonly string[] }
@@ -35,6 +36,29 @@ type JsonPathNode = string | Path | { readonly range: Path; readonly body: reado
 /** Longest expression in characters, and deepest nesting of ranges. */
 const lengthMax = 64 * 1024;
 const depthMax = 50;
+
+const controlEscapes: Readonly<Record<string, string>> = {
+  a: '\x07',
+  b: '\b',
+  f: '\f',
+  n: '\n',
+  r: '\r',
+  t: '\t',
+  v: '\v',
+};
+
+/** Resolves Go's escapes, in which `\xHH` and `\OOO` are bytes. Any other character after a backslash stands for itself. */
+function unescapeString(text: string): string {
+  return text.replace(
+    /((?:\\x[\da-fA-F]{2}|\\[0-3][0-7]{2})+)|\\(u[\da-fA-F]{4}|U00(?:0[\da-fA-F]|10)[\da-fA-F]{4})|\\([^])/g,
+    (_all, bytes: string | undefined, code: string | undefined, char: string) => {
+      if (code !== undefined) return String.fromCodePoint(Number.parseInt(code.slice(1), 16));
+      if (bytes === undefined) return controlEscapes[char] ?? char;
+      const numbers = bytes.split('\\').slice(1);
+      return bytesToArgument(Buffer.from(numbers.map((n) => Number(n.startsWith('x') ? `0${n}` : `0o${n}`))));
+    },
+  );
+}
 
 class Parser extends ExpressionScanner {
   /** Whether any path in the expression begins with `$`. If so, key-value pairs cannot be printed one by one. */
@@ -72,12 +96,7 @@ class Parser extends ExpressionScanner {
 
   #quoted(): string | undefined {
     const text = this.take(/"(?:[^"\\]|\\[^])*"|'(?:[^'\\]|\\[^])*'/y);
-    return text
-      ?.slice(1, -1)
-      .replace(/\\(?:u([0-9a-fA-F]{4})|([^]))/g, (_all, code: string | undefined, char: string) => {
-        if (code !== undefined) return String.fromCharCode(Number.parseInt(code, 16));
-        return ({ n: '\n', t: '\t', r: '\r' } as Readonly<Record<string, string>>)[char] ?? char;
-      });
+    return text === undefined ? undefined : unescapeString(text.slice(1, -1));
   }
 
   #path(): Path {
@@ -194,7 +213,7 @@ class Evaluation {
       case 'deep':
         return [...walkDescendants(v)];
       case 'indexes':
-        return isList(v) ? step.at.flatMap((at) => v.at(at) ?? []) : [];
+        return isList(v) ? step.at.map((at) => v.at(at)).filter((item) => item !== undefined) : [];
       case 'slice':
         return isList(v) ? v.slice(step.from, step.to).filter((_, i) => i % step.by === 0) : [];
       case 'filter':
@@ -204,11 +223,9 @@ class Evaluation {
 
   #holds({ left, operator, right }: Extract<Step, { readonly kind: 'filter' }>, item: JsonTree): boolean {
     const values = (o: Operand): readonly JsonTree[] => ('literal' in o ? [o.literal] : this.valuesOf(o, item));
-    const [a] = values(left);
-    if (operator === undefined || right === undefined) return a !== undefined;
-    const [b] = values(right);
-    if (a === undefined || b === undefined) return false;
-    return compareJsonTrees(a, operator, b);
+    if (operator === undefined || right === undefined) return values(left).length > 0;
+    const others = values(right);
+    return values(left).some((a) => others.some((b) => compareJsonTrees(a, operator, b)));
   }
 
   text(nodes: readonly JsonPathNode[], current: JsonTree): string {

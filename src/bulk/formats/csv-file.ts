@@ -265,7 +265,10 @@ function parseRow(row: Row, shape: CsvLayout, where: string, warn: (text: string
   const { cells, text } = row;
   const [key, value] = [cells[shape.key], cells[shape.value]];
   if (key === undefined || value === undefined)
-    throw invalidInputError(`${where}: ${cells.length} cells where a key and a value are expected`, 'tooFewCells');
+    throw invalidInputError(
+      `${where}: ${cells.length} cells where a key and a value are expected, separated by ${JSON.stringify(shape.separator)}`,
+      'tooFewCells',
+    );
   if (cells.slice(shape.cells).some((cell) => cell !== ''))
     throw invalidInputError(
       `${where}: ${cells.length} cells where ${shape.cells} are expected: if a value contains ${JSON.stringify(shape.separator)}, put it in double quotes`,

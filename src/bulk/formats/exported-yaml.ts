@@ -56,7 +56,7 @@ export async function readYamlExport(fd: number, name: string): Promise<KeyValue
       let begin = 0;
       let ended = false;
       const take = function* (at: number): Generator<PositionedKeyValue, void> {
-        const records = part.length === 0 ? [] : errors.attempt(() => pairs(part.join('\n'), begin));
+        const records = part.length === 0 ? [] : errors.attempt(() => pairs(`${part.join('\n')}\n`, begin));
         for (const o of records ?? []) {
           if (!(o instanceof DocumentMap))
             throw invalidInputError(`${name}:${begin}: not a key-value pair`, 'notKeyValuePair');

@@ -1,11 +1,10 @@
 /** The reverse of `flatten.ts`: builds a YAML or JSON document that flattens to exactly the given keys. */
 import { isUtf8 } from 'node:buffer';
-import { Document, Scalar, visit } from 'yaml';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { asBuffer } from '../../base/bytes.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { quote } from '../../base/text/quote.ts';
-import { stringifyYamlDocument } from '../../decode/yaml-text.ts';
+import { jsonToYaml } from '../../decode/json-yaml.ts';
 import { appendSlash, endsInWord } from '../prefix-checks.ts';
 import { documentDepthMax, DocumentMap, type DocumentTree, isDocumentList } from './document-tree.ts';
 import { flattenedKeysMax, isApplicationDocument } from './flatten.ts';
@@ -14,7 +13,13 @@ import { inputTextBytesMax, yamlBytesMax } from './input-text.ts';
 type Branch = Map<string, Branch | string>;
 
 /** Texts that the YAML reader would refuse or change without quotes, and blocks whose indentation is hard to see. */
-const needsQuotes = /^(<<$|\/\/|\/\*|[\s;“„‘])|\u3000|[^\P{Cc}\n]| \n|\n +$/u;
+const needsQuotes = /^(=$|\/\/|\/\*|[\s;“„‘])|\u3000|[^\P{Cc}\n]| \n|\n +$/u;
+/** Texts that only the more lenient YAML 1.1 parsers take for a number or a date, such as `e5`, `08:30` and `2027-1-4`. */
+const resemblesNumber = [
+  /^[-+]?(\d[\d_]*)?(\.[\d_]*|(\.[\d_]*)?[eE][-+]?\d+)$/,
+  /^[-+]?\d[\d_]*(:[0-5]?\d)+$/,
+  /^\d{4}-\d\d?-\d\d?(([Tt]|[ \t]+)\d\d?:\d\d?:\d\d?(\.\d+)?([ \t]*(Z|[-+][012]?\d(:\d\d)?))?)?$/,
+];
 
 const noNestedFormError = (what: string): OperationError =>
   new OperationError('invalidInput', `nothing was exported: ${what}; \`export\` without --nested has no such limit`, {
@@ -111,15 +116,7 @@ function toContent(tree: DocumentTree): unknown {
 }
 
 function formatYaml(content: unknown): string {
-  // Many applications read YAML 1.1, in which `no` and `on` are booleans.
-  const document = new Document(content, { aliasDuplicateObjects: false, compat: 'yaml-1.1' });
-  visit(document, {
-    Scalar(role, node) {
-      if (typeof node.value !== 'string') return;
-      if (needsQuotes.test(node.value) || node.value === '=' || (role === 'key' && node.value.includes('\n')))
-        node.type = Scalar.QUOTE_DOUBLE;
-    },
-  });
+  const isQuoted = (text: string): boolean => needsQuotes.test(text) || resemblesNumber.some((form) => form.test(text));
   // The marker identifies the format in a pipe, whatever the first name looks like.
-  return `---\n${stringifyYamlDocument(document)}`;
+  return `---\n${jsonToYaml(JSON.stringify(content), isQuoted)}`;
 }

@@ -161,7 +161,8 @@ export function parseKeyValueRecord(o: DocumentMap, where: string): FileKeyValue
 export const exportHeaderFields = ['export', 'prefix', 'prefix_base64', 'revision'];
 
 /** Whether the object is an export header. */
-export const isExportHeader = (o: DocumentMap): boolean => /^\d+$/.test(String(o.get('export'))) && o.has('revision');
+export const isExportHeader = (o: DocumentMap): boolean =>
+  /^\d+(\.0+)?$/.test(String(o.get('export'))) && o.has('revision');
 
 /**
  * The exported prefix.

@@ -71,7 +71,8 @@ function sameContent({ old, new: other }: KeyValueDiff, show: Show): boolean {
     b !== undefined &&
     a.form === b.form &&
     ['json', 'yaml', 'msgpack', 'text'].includes(a.form) &&
-    a.json() === b.json()
+    a.json() === b.json() &&
+    a.fingerprint?.() === b.fingerprint?.()
   );
 }
 
@@ -198,7 +199,7 @@ export const diffCommand = defineCommand({
     'Compares the keys under a prefix, or all keys, with another prefix, revision or cluster. It prints `-` for keys only on the first side, `+` for keys only on the second, and `~` for keys whose values differ, followed by the values.',
     'Each side is streamed at a single revision, so its size is not limited. The exit status is 0 if the sides are equal, 1 if they differ, and higher if the comparison fails. As in every command, an unknown flag or a flag value of the wrong type also gives 1.',
     'With -f, the second side is what `apply` would read with the same flags, so `-` marks the keys that --prune would delete.',
-    'With --decode, decoded values are compared and only the differing lines are shown, so JSON formatting is ignored.',
+    'With --decode, decoded values are compared and only the differing lines are shown, so the layout of JSON and YAML is ignored. YAML values differ if any parser could tell them apart, as with `644` and `0644`, `no` and `"no"`, or a tag.',
     'With `-w json` or `-w jsonl`, each difference is one line of JSON; `-w yaml`, --jsonpath and --template work on each of these. With `-w csv`, `-w grid` or --columns, each side of a difference is a row.',
   ],
   examples: [

@@ -5,7 +5,7 @@ import { isSkippedMirrorKey } from '../../bulk/mirror-keys.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
-import { promptOnStderr, writeStderr, writeStdout } from '../process/output.ts';
+import { promptOnStderr, writeStderr, writeStdout, writeWarning } from '../process/output.ts';
 import { AtomicFileWriter, ConcurrentFileWriteError } from '../process/part-file.ts';
 import { startProgressIndicator, formatKeyCount } from '../cli/terminal/progress.ts';
 import { defineCommand, longRead } from '../cli/spec.ts';
@@ -54,16 +54,9 @@ const jsonLines: ExportFormat = {
 };
 
 async function loadYamlFormat(): Promise<ExportFormat> {
-  const [{ Document }, { stringifyYamlDocument }] = await Promise.all([
-    import('yaml'),
-    import('../../decode/yaml-text.ts'),
-  ]);
-  const text = (o: unknown): string => stringifyYamlDocument(new Document(o));
-  const indented = (o: unknown): string =>
-    text([o])
-      .split('\n')
-      .map((line) => (line === '' ? line : `  ${line}`))
-      .join('\n');
+  const { jsonToYaml } = await import('../../decode/json-yaml.ts');
+  const text = (o: unknown): string => jsonToYaml(JSON.stringify(o));
+  const indented = (o: unknown): string => text({ keys: [o] }).slice('keys:\n'.length);
   let any = false;
   return {
     begin: (head) => `${text(head)}keys:`,
@@ -238,6 +231,9 @@ export const exportCommand = defineCommand({
     if (!/^(simple|jsonl?)$/.test(inv.flags.string('write-out')) && !inv.flags.given('format'))
       writeStderr('hint: export ignores -w; use --format to choose jsonl or yaml\n');
     const file = inv.flags.string('output');
+    const isMisnamed = shape === jsonLines && !inv.flags.given('format') && /\.(ya?ml|csv|env|properties)$/i.test(file);
+    if (isMisnamed && process.stderr.isTTY === true)
+      writeWarning(`${file} is written as JSON Lines, whatever its name; for YAML, add --format=yaml`);
     const target = file === '' || file === '-' ? standardOutput : fileTarget(file);
     try {
       const { keys, revision } = await write(inv, prefix, shape, target);

@@ -1,5 +1,5 @@
 /** `-w yaml`: the JSON output as YAML, one document per response. */
-import { jsonToYaml } from '../../decode/yaml-text.ts';
+import { jsonToYaml } from '../../decode/json-yaml.ts';
 import { writeStdout } from '../process/output.ts';
 import { createJsonLineFormat, formatMessageJson, jsonStyleFromOptions } from './json.ts';
 import { wholeRangePrinter, type OutputFormat, type RangeSink, type RangeMetadata } from './response-kinds.ts';
@@ -12,27 +12,27 @@ export function yamlFormat(options: PrintOptions): OutputFormat {
       head.header === undefined
         ? ''
         : `"header":${formatMessageJson('etcdserverpb.ResponseHeader', head.header, style)}`;
-    writeStdout(`---\n${before === '' ? '' : toYaml(`{${before}}`)}`);
+    writeStdout(`---\n${before === '' ? '' : jsonToYaml(`{${before}}`)}`);
     let any = false;
     return {
       pairs(kvs) {
-        // Convert a limited number of key-value pairs at a time, since YAML documents use a lot of memory.
+        // Convert a limited number of key-value pairs at a time, to bound the memory.
         for (let at = 0; at < kvs.length; at += kvsPerBatch) {
           const list = kvs.slice(at, at + kvsPerBatch).map((kv) => formatMessageJson('mvccpb.KeyValue', kv, style));
-          const text = toYaml(`{"kvs":[${list.join(',')}]}`);
+          const text = jsonToYaml(`{"kvs":[${list.join(',')}]}`);
           writeStdout(any ? text.slice(text.indexOf('\n') + 1) : text);
           any = true;
         }
       },
       end() {
         const tail = formatMessageJson('etcdserverpb.RangeResponse', { more: head.more, count: head.count }, style);
-        if (tail !== '{}') writeStdout(toYaml(tail));
+        if (tail !== '{}') writeStdout(jsonToYaml(tail));
         else if (before === '' && !any) writeStdout('{}\n');
       },
     };
   };
   return {
-    ...createJsonLineFormat(style, (json) => writeStdout(`---\n${toYaml(json)}`)),
+    ...createJsonLineFormat(style, (json) => writeStdout(`---\n${jsonToYaml(json)}`)),
     range,
     get: wholeRangePrinter(range),
   };
@@ -40,5 +40,3 @@ export function yamlFormat(options: PrintOptions): OutputFormat {
 
 /** Key-value pairs that are converted at a time. */
 const kvsPerBatch = 200;
-
-export const toYaml = jsonToYaml;

@@ -20,8 +20,12 @@ describe('JSON to YAML conversion', () => {
   });
 
   it('preserves every digit of numbers', () => {
-    const json = '[12345678901234567890,1e400,0.12345678901234567890123,-0,1.0,1E5]';
+    const json = '[12345678901234567890,1.0e+400,0.12345678901234567890123,-0,1.0,1.5e-7]';
     expect(yamlOf(json)).toBe(json.slice(1, -1).replaceAll(/(^|,)/g, '\n- ').slice(1) + '\n');
+  });
+
+  it('writes exponents as YAML 1.1 needs them', () => {
+    expect(yamlOf('[1E5,-2e-7,1.5e3]')).toBe('- 1.0e+5\n- -2.0e-7\n- 1.5e+3\n');
   });
 
   it('round-trips random JSON, in one piece or in chunks', () => {

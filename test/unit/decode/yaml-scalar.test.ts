@@ -1,8 +1,7 @@
 // Tests that strings survive a round trip through YAML, whatever whitespace they contain.
 import { expect, it } from 'vitest';
-import { Document, parse } from 'yaml';
-import { toYaml } from '../../../src/commands/printers/yaml.ts';
-import { stringifyYamlDocument } from '../../../src/decode/yaml-text.ts';
+import { parse } from 'yaml';
+import { jsonToYaml } from '../../../src/decode/json-yaml.ts';
 import { random } from '../../support/random.ts';
 
 it('YAML output round-trips strings with any mix of whitespace and line endings', () => {
@@ -33,7 +32,6 @@ it('YAML output round-trips strings with any mix of whitespace and line endings'
     );
   for (const text of texts) {
     const o = [{ key: text, value: text }];
-    expect(parse(stringifyYamlDocument(new Document(o)))).toEqual(o);
-    expect(parse(toYaml(JSON.stringify(o)))).toEqual(o);
+    expect(parse(jsonToYaml(JSON.stringify(o)))).toEqual(o);
   }
 });
