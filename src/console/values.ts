@@ -2,6 +2,7 @@
 import { isUtf8 } from 'node:buffer';
 import { stringifyDecodedJson } from '../decode/json-text.ts';
 import { decodeKubernetes, isKubernetesProtobuf } from '../decode/kubernetes.ts';
+import { isKubernetesCompressed } from '../decode/kubernetes-compression.ts';
 import { BadRequest, toJsonBytes } from './bytes.ts';
 import type { JsonBytes, ServerDecodedFormat, ValueKind } from './protocol.ts';
 
@@ -18,7 +19,7 @@ export function previewValue(value: Uint8Array): JsonBytes {
 }
 
 export function detectValueKind(value: Uint8Array): ValueKind {
-  if (isKubernetesProtobuf(value)) return 'kubernetes';
+  if (isKubernetesProtobuf(value) || isKubernetesCompressed(value)) return 'kubernetes';
   return isUtf8(value) && !value.includes(0) ? 'text' : 'binary';
 }
 
@@ -32,8 +33,11 @@ export async function decodeValueToJson(
   proto: { readonly schema: string; readonly type: string },
 ): Promise<string> {
   switch (as) {
-    case 'kubernetes':
-      return stringifyDecodedJson(mapDecodeErrors(() => decodeKubernetes(value)));
+    case 'kubernetes': {
+      if (!isKubernetesCompressed(value)) return stringifyDecodedJson(mapDecodeErrors(() => decodeKubernetes(value)));
+      const { createValueDecoder } = await import('../decode/values.ts');
+      return mapDecodeErrors(() => createValueDecoder(as)(value).json());
+    }
     case 'proto': {
       const { decodeProto } = await import('../decode/proto.ts');
       return stringifyDecodedJson(mapDecodeErrors(() => decodeProto(value, proto.schema, proto.type)));

@@ -6,6 +6,7 @@
 import { ProtoDecodeError, ProtoReader } from '../api/proto-io.ts';
 import { asBuffer, utf8Text } from '../base/bytes.ts';
 import { formatDuration } from '../base/duration.ts';
+import { parseJsonTree } from './json-text.ts';
 import schemaData from './kubernetes-schema.json' with { type: 'json' };
 
 /**
@@ -53,11 +54,17 @@ export function parseKubernetesEncryption(value: Uint8Array): KubernetesEncrypti
 
 type Json = Record<string, unknown>;
 
+/** Reads one object, and notes the fields that the schema lacks. */
+class ObjectReader extends ProtoReader {
+  unknownFields: Set<string> | undefined;
+}
+
 /**
  * The object as the Kubernetes API returns it in JSON.
+ * @param unknownFields  gets an entry such as `2 of resourceClaims` for each field that the schema lacks
  * @throws ProtoDecodeError if the value is not such an object, or of an unknown kind
  */
-export function decodeKubernetes(value: Uint8Array): Json {
+export function decodeKubernetes(value: Uint8Array, unknownFields?: Set<string>): Json {
   if (!isKubernetesProtobuf(value)) throw new ProtoDecodeError('not a Kubernetes object: the magic bytes are missing');
   const envelope = new ProtoReader(value.subarray(magicPrefix.length));
   let apiVersion = '';
@@ -80,11 +87,13 @@ export function decodeKubernetes(value: Uint8Array): Json {
     ? schema.kinds[`${apiVersion}/${kind}`]
     : undefined;
   if (position === undefined) throw new ProtoDecodeError(`${apiVersion} ${kind} is not known here`);
-  const reader = new ProtoReader(raw);
-  return { apiVersion, kind, ...readMessage(position, reader, raw.length) };
+  const reader = new ObjectReader(raw);
+  reader.unknownFields = unknownFields;
+  return { apiVersion, kind, ...readMessage(position, reader, raw.length, kind) };
 }
 
-function readMessage(position: number, reader: ProtoReader, end: number): Json {
+/** @param owner  the name of the field that holds the message, or the object's kind */
+function readMessage(position: number, reader: ObjectReader, end: number, owner: string): Json {
   reader.enter();
   const fields = schema.messages[position] ?? [];
   const out: Json = {};
@@ -93,15 +102,16 @@ function readMessage(position: number, reader: ProtoReader, end: number): Json {
     const field = fields.find(([number]) => number === tag >>> 3);
     if (field === undefined) {
       reader.skip(tag);
+      reader.unknownFields?.add(`${tag >>> 3} of ${owner}`);
       continue;
     }
     const [, name, kind, flags = ''] = field;
     if (flags.includes('m')) {
-      const [key, value] = mapEntry(kind, reader);
+      const [key, value] = mapEntry(kind, reader, name);
       own(out, name, Object.create(null) as Json)[key] = value;
       continue;
     }
-    const value = readValue(kind, reader);
+    const value = readValue(kind, reader, name || owner);
     if (flags.includes('l')) Object.assign(out, value);
     else if (flags.includes('r')) (out[name] = (out[name] as unknown[] | undefined) ?? []).push(value);
     else if (!flags.includes('e') || !isEmpty(value)) out[name] = value;
@@ -119,14 +129,14 @@ function isEmpty(value: unknown): boolean {
   return value === '' || value === 0 || value === false || value === null;
 }
 
-function mapEntry(kind: string | number, reader: ProtoReader): readonly [string, unknown] {
+function mapEntry(kind: string | number, reader: ObjectReader, owner: string): readonly [string, unknown] {
   const end = reader.messageEnd();
   let key = '';
   let value: unknown = typeof kind === 'number' ? {} : '';
   while (reader.pos < end) {
     const tag = reader.varint32();
     if (tag >>> 3 === 1) key = reader.string();
-    else if (tag >>> 3 === 2) value = readValue(kind, reader);
+    else if (tag >>> 3 === 2) value = readValue(kind, reader, owner);
     else reader.skip(tag);
   }
   return [key, value];
@@ -139,9 +149,9 @@ function integer(reader: ProtoReader): number | bigint {
   return Number.isSafeInteger(number) ? number : value;
 }
 
-function readValue(kind: string | number, reader: ProtoReader): unknown {
+function readValue(kind: string | number, reader: ObjectReader, owner: string): unknown {
   if (typeof kind === 'number') {
-    const fields = readMessage(kind, reader, reader.messageEnd());
+    const fields = readMessage(kind, reader, reader.messageEnd(), owner);
     const isUnion = schema.messages[kind]?.[0]?.[3]?.includes('v') === true;
     return isUnion ? (Object.values(fields).at(-1) ?? null) : fields;
   }
@@ -207,7 +217,8 @@ function formatTimestamp(seconds: number, nanos: number | undefined): string {
 /** Parses JSON that is embedded in a Kubernetes object. Returns the text unchanged if it is not valid JSON. */
 function rawJson(text: string): unknown {
   try {
-    return JSON.parse(text);
+    // `JSON.parse` would round long integers.
+    return /\d{16}/.test(text) ? parseJsonTree(text) : JSON.parse(text);
   } catch {
     return text;
   }

@@ -16,6 +16,8 @@ export interface ProtoField {
   readonly repeated: boolean;
   /** The type of the keys, for a map. */
   readonly mapKey: string | undefined;
+  /** Whether readers can tell an omitted field from its default. They always can for a single message, too. */
+  readonly hasPresence: boolean;
 }
 
 /** Types by their full names; their fields and values by number. */
@@ -33,6 +35,8 @@ export function parseProtoSchema(text: string): ProtoSchema {
   if (text.length > schemaCharsMax) throw new ProtoSchemaError('the schema is too long');
   const { root, imports = [], weakImports = [] } = parseFile(text);
   const schema: ProtoSchema = { messages: new Map(), enums: new Map(), imports: [...imports, ...weakImports] };
+  // `hasPresence` needs this step. The public `resolveAll` includes it, but fails for types from other files.
+  (root as unknown as { _resolveFeaturesRecursive(): void })._resolveFeaturesRecursive();
   collectTypes(root, schema);
   return schema;
 }
@@ -110,7 +114,13 @@ function collectTypes(node: protobuf.ReflectionObject, schema: ProtoSchema): voi
   if (node instanceof protobuf.Namespace) for (const child of node.nestedArray) collectTypes(child, schema);
 }
 
-function toField(field: protobuf.FieldBase): ProtoField {
+function toField(field: protobuf.Field): ProtoField {
   const mapKey = field instanceof protobuf.MapField ? field.keyType : undefined;
-  return { name: field.name, type: field.type, repeated: field.repeated, mapKey };
+  return {
+    name: field.name,
+    type: field.type,
+    repeated: field.repeated,
+    mapKey,
+    hasPresence: Boolean(field.hasPresence),
+  };
 }

@@ -5,6 +5,7 @@
  */
 import { ProtoDecodeError, ProtoReader } from '../api/proto-io.ts';
 import { asBuffer } from '../base/bytes.ts';
+import { templateMarks } from './template-marks.ts';
 import { wellKnownTypeToJson } from './proto-well-known.ts';
 import {
   parseProtoSchema,
@@ -46,6 +47,13 @@ export function decodeProto(value: Uint8Array, schema: string, type: string): un
   return createProtoDecoder(schema, type)(value);
 }
 
+export interface ProtoDecodeOptions {
+  /** Adds the field `templateMarks.defaults` to messages. */
+  readonly marksDefaults?: boolean;
+  /** Gets an entry such as `2 of Backend` for each field that the schema lacks. */
+  readonly unknownFields?: Set<string>;
+}
+
 /**
  * Makes a function that decodes values with one schema.
  * @param type  a message's full name, or an unambiguous ending of it; may be omitted when the
@@ -56,7 +64,7 @@ export function createProtoDecoder(
   schema: string,
   type?: string,
   readImport?: ProtoImportReader,
-): (value: Uint8Array) => unknown {
+): (value: Uint8Array, options?: ProtoDecodeOptions) => unknown {
   const own = parseProtoSchema(schema);
   const parsed = withImports(own, readImport);
   const inOwnFile = findMessages(own, type);
@@ -66,7 +74,7 @@ export function createProtoDecoder(
     throw new ProtoSchemaError(type === undefined ? 'the schema has no message' : `the schema has no message ${type}`);
   if (fitting.length > 1)
     throw new ProtoSchemaError(`the schema has several messages: name one of ${fitting.slice(0, namesMax).join(', ')}`);
-  return (value) => new Decoder(parsed, new ProtoReader(value)).message(name, value.length);
+  return (value, options = {}) => new Decoder(parsed, new ProtoReader(value), options).message(name, value.length);
 }
 
 function findMessages({ messages }: ProtoSchema, type: string | undefined): string[] {
@@ -79,8 +87,10 @@ type Json = Record<string, unknown>;
 class Decoder {
   readonly #schema: ProtoSchema;
   readonly #reader: ProtoReader;
+  readonly #options: ProtoDecodeOptions;
 
-  constructor(schema: ProtoSchema, reader: ProtoReader) {
+  constructor(schema: ProtoSchema, reader: ProtoReader, options: ProtoDecodeOptions) {
+    this.#options = options;
     this.#schema = schema;
     this.#reader = reader;
   }
@@ -93,11 +103,31 @@ class Decoder {
     while (reader.pos < end) {
       const tag = reader.varint32();
       const field = fields?.get(tag >>> 3);
-      if (field === undefined) reader.skip(tag);
-      else this.#field(type, field, tag & 7, out);
+      if (field === undefined) {
+        reader.skip(tag);
+        this.#options.unknownFields?.add(`${tag >>> 3} of ${type}`);
+      } else this.#field(type, field, tag & 7, out);
     }
     reader.leave(reader.pos, end);
-    return wellKnownTypeToJson(type, out);
+    return this.#finish(type, out);
+  }
+
+  #finish(type: string, message: Json): unknown {
+    const content = wellKnownTypeToJson(type, message);
+    if (content !== message || this.#options.marksDefaults !== true) return content;
+    const defaults = new Map<string, unknown>();
+    for (const field of this.#schema.messages.get(type)?.values() ?? []) {
+      if (field.name in message || field.hasPresence) continue;
+      if (field.mapKey !== undefined) defaults.set(field.name, {});
+      else if (field.repeated) defaults.set(field.name, []);
+      else if (
+        scalars.has(field.type) ||
+        (this.#messageName(type, field.type) === undefined && this.#enumName(type, field.type) !== undefined)
+      )
+        defaults.set(field.name, this.#defaultValue(type, field.type));
+    }
+    if (defaults.size > 0) message[templateMarks.defaults] = defaults;
+    return message;
   }
 
   #field(scope: string, { name, type, repeated, mapKey }: ProtoField, wire: number, out: Json): void {
@@ -133,12 +163,12 @@ class Decoder {
     while (reader.pos < end) list.push(this.#value(scope, type, each));
   }
 
-  /** The value of a map's key or value that the encoder omitted. */
+  /** The value of a field, or of a map's key or value, that the encoder omitted. */
   #defaultValue(scope: string, type: string): unknown {
     if (type === 'string' || type === 'bytes') return '';
     if (scalars.has(type)) return type === 'bool' ? false : 0;
     const message = this.#messageName(scope, type);
-    if (message !== undefined) return wellKnownTypeToJson(message, {});
+    if (message !== undefined) return this.#finish(message, Object.create(null) as Json);
     return this.#schema.enums.get(this.#enumName(scope, type) ?? '')?.get(0) ?? null;
   }
 

@@ -19,8 +19,10 @@ import {
   isKubernetesProtobuf,
   parseKubernetesEncryption,
 } from './kubernetes.ts';
+import { decompressKubernetes, isKubernetesCompressed } from './kubernetes-compression.ts';
 import { decodeMsgpack } from './msgpack.ts';
 import { createProtoDecoder } from './proto.ts';
+import { templateMarks } from './template-marks.ts';
 import { fingerprintYaml, parseYaml } from './yaml-text.ts';
 import type { ProtoImportReader } from './proto-schema.ts';
 
@@ -41,10 +43,23 @@ export interface DecodedValue {
   text(): string;
   /** Equal for two values that differ only in layout. Absent if `json` tells that. */
   fingerprint?(): string;
+  /** For protobuf: `json`, with the defaults of omitted fields in `templateMarks`. */
+  jsonWithDefaults?(): string;
+  /** For a value that was guessed to be YAML: its content and its stored text, in `templateMarks`. */
+  jsonWithText?(): string;
+  /** The protobuf fields that were skipped because the schema lacks them, such as `2 of Backend`. */
+  readonly unknownFields?: ReadonlySet<string>;
 }
 
 /** @throws ProtoDecodeError if the value does not have this format */
 export type ValueDecoder = (value: Uint8Array) => DecodedValue;
+
+/** Returns undefined for a value that is to be shown unchanged. */
+export interface DisplayDecoder {
+  (value: Uint8Array): DecodedValue | undefined;
+  /** What an empty value stands for: with protobuf, a message in which every field has its default. */
+  readonly emptyMessage?: DecodedValue | undefined;
+}
 
 /** Where to find the `.proto` schema. */
 export interface ProtoSchemaSource {
@@ -72,7 +87,11 @@ export function createValueDecoder(form: ValueFormat, proto?: ProtoSchemaSource)
       return text;
     case 'proto': {
       const read = createProtoDecoder(proto?.schema ?? '', proto?.type, proto?.readImport);
-      return allowFinalNewline((value) => structure(form, read(value)));
+      return allowFinalNewline((value) => {
+        const unknownFields = new Set<string>();
+        const jsonWithDefaults = (): string => stringifyDecodedJson(read(value, { marksDefaults: true }));
+        return { ...structure(form, read(value, { unknownFields })), unknownFields, jsonWithDefaults };
+      });
     }
   }
 }
@@ -118,7 +137,17 @@ function allowFinalNewline(decode: ValueDecoder): ValueDecoder {
   };
 }
 
-const kubernetes = allowFinalNewline((value) => structure('kubernetes', decodeKubernetes(value)));
+const kubernetes = allowFinalNewline((value) => {
+  const unknownFields = new Set<string>();
+  return { ...structure('kubernetes', decodeKubernetes(value, unknownFields)), unknownFields };
+});
+
+const compressed = allowFinalNewline((value) => {
+  const object = decompressKubernetes(value);
+  const decode = isKubernetesProtobuf(object) ? kubernetes : isCbor(object) ? cbor : json;
+  // Also for JSON, which `edit` could not store compressed again.
+  return { ...decode(object), form: 'kubernetes' };
+});
 
 const cbor = allowFinalNewline((value) => structure('cbor', decodeCbor(value)));
 
@@ -132,11 +161,12 @@ function encrypted(encryption: KubernetesEncryptionInfo): DecodedValue {
 }
 
 /**
- * Decodes the binary formats that a Kubernetes API server stores (protobuf, CBOR, encrypted), which are recognised by
+ * Decodes the binary formats that a Kubernetes API server stores (protobuf, CBOR, compressed, encrypted), which are recognised by
  * their prefixes. Returns undefined for any other value.
  */
 function decodeApiServerValue(value: Uint8Array): DecodedValue | undefined {
   if (isKubernetesProtobuf(value)) return kubernetes(value);
+  if (isKubernetesCompressed(value)) return compressed(value);
   if (isCbor(value)) return cbor(value);
   const encryption = parseKubernetesEncryption(value);
   return encryption && encrypted(encryption);
@@ -163,6 +193,13 @@ function yaml(value: Uint8Array): DecodedValue {
   const all = decodeUtf8(value);
   const content = checkDepth(stringifyDecodedJson(parseYaml(all)));
   return { form: 'yaml', json: () => content, text: () => all, fingerprint: () => fingerprintYaml(all) };
+}
+
+function guessedYaml(value: Uint8Array): DecodedValue {
+  const decoded = yaml(value);
+  const jsonWithText = (): string =>
+    `{"${templateMarks.guessedYaml}":[${JSON.stringify(decoded.text())},${decoded.json()}]}`;
+  return { ...decoded, jsonWithText };
 }
 
 /** Larger values, in bytes, are not parsed just to recognise their format. */
@@ -196,7 +233,7 @@ function autoDecode(value: Uint8Array): DecodedValue {
   const decoders = /^\s*[[{]/.test(all)
     ? [json]
     : /^(---\s*$|[\w./-]+:(\s|$))/m.test(all) && all.trim().includes('\n')
-      ? [yaml]
+      ? [guessedYaml]
       : [];
   return (value.length <= parsedMax ? firstSuccessfulDecode(value, decoders) : undefined) ?? text(value);
 }

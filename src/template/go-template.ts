@@ -5,9 +5,16 @@
  */
 import { describePosition, ExpressionScanner } from './scanner.ts';
 import type { JsonTree } from '../decode/json-text.ts';
-import { argumentCounts, compareStrings, templateFunctions, type TemplateFunctions } from './template-functions.ts';
+import { type FieldValue, orDefault, orMissing, orStoredText, readField } from './decoded-fields.ts';
+import {
+  argumentCounts,
+  compareStrings,
+  indexValue,
+  templateFunctions,
+  type TemplateFunctions,
+} from './template-functions.ts';
 import { formatTemplateValue, isTemplateTruthy, shorten, templateError, type TemplateValue } from './template-value.ts';
-import { checkArguments, missingFieldError } from './strict-checks.ts';
+import { checkArguments, comparingFunctions, missingFieldError } from './strict-checks.ts';
 import type { OutputTemplate } from './output-template.ts';
 import { OperationError } from '../base/operation-error.ts';
 
@@ -49,14 +56,15 @@ class Parser extends ExpressionScanner {
   #trimNext = false;
   /** Whether the template uses any variable. If it does, key-value pairs cannot be printed one by one. */
   usesVariables = false;
-  readonly #functions: TemplateFunctions;
+  readonly #functions: readonly string[];
   readonly #isStrict: boolean;
   /** The variables that may hold a missing value. */
   readonly #optional = new Set<string>();
 
   constructor(text: string, { functions, strict }: TemplateOptions) {
     super('template', text);
-    this.#functions = functions;
+    // `Evaluation` has the first three itself.
+    this.#functions = ['and', 'or', 'index', ...Object.keys(functions)];
     this.#isStrict = strict;
   }
 
@@ -211,11 +219,8 @@ class Parser extends ExpressionScanner {
     if (word === undefined) return undefined;
     if (['true', 'false', 'nil'].includes(word))
       return { of: { literal: word === 'nil' ? null : word === 'true' }, fields: [] };
-    if (!Object.hasOwn(this.#functions, word))
-      this.fail(
-        `there is no function ${word}: give one of ${Object.keys(this.#functions).join(', ')}`,
-        'unknownTemplateFunction',
-      );
+    if (!this.#functions.includes(word))
+      this.fail(`there is no function ${word}: give one of ${this.#functions.join(', ')}`, 'unknownTemplateFunction');
     return { of: { call: word }, fields: [] };
   }
 
@@ -230,7 +235,7 @@ class Parser extends ExpressionScanner {
 
 class Evaluation {
   /** The stack of variables in scope, newest last. A block's variables are removed when the block ends. */
-  readonly #variables: { readonly name: string; value: TemplateValue }[];
+  readonly #variables: { readonly name: string; value: FieldValue }[];
   readonly #options: TemplateOptions;
 
   constructor(root: JsonTree, options: TemplateOptions) {
@@ -248,10 +253,11 @@ class Evaluation {
 
   #run(action: Action, dot: TemplateValue): string {
     const outer = this.#variables.length;
-    const value = this.#evaluateHead(action, dot);
+    const found = this.#evaluateHead(action, dot);
+    const value = orMissing(found);
     const { kind, variables, body, otherwise } = action;
     const [first = '', second] = variables;
-    if (kind === 'print') return first === '' ? formatTemplateValue(value) : '';
+    if (kind === 'print') return first === '' ? formatTemplateValue(orDefault(found)) : '';
     let out = '';
     if (!isTemplateTruthy(value)) out = this.text(otherwise, dot);
     else if (kind !== 'range') out = this.text(body, kind === 'with' ? value : dot);
@@ -266,15 +272,16 @@ class Evaluation {
   }
 
   /** Evaluates an action's pipeline, and sets its variables. @throws OperationError with the action's position */
-  #evaluateHead(action: Action, dot: TemplateValue): TemplateValue {
+  #evaluateHead(action: Action, dot: TemplateValue): FieldValue {
     const { kind, variables, declares } = action;
     try {
       let value = this.#value(action, dot);
       // An empty list is stored as an empty value.
       if (kind === 'range' && value === '') value = [];
-      if (kind === 'range' && typeof (value ?? null) !== 'object')
+      if (kind === 'range' && typeof (orMissing(value) ?? null) !== 'object')
         throw templateError(`range iterates over lists and objects, not over a ${typeof value}`);
-      if (kind === 'print' && variables.length === 0 && this.#options.strict) checkArguments('print', [value]);
+      if (kind === 'print' && variables.length === 0 && this.#options.strict)
+        checkArguments('print', [orDefault(value)]);
       for (const name of variables) this.#set(name, value, declares);
       return value;
     } catch (error) {
@@ -284,19 +291,19 @@ class Evaluation {
     }
   }
 
-  #set(name: string, value: TemplateValue, declares: boolean): void {
+  #set(name: string, value: FieldValue, declares: boolean): void {
     if (declares) this.#variables.push({ name, value });
     else this.#variable(name).value = value;
   }
 
-  #variable(name: string): { value: TemplateValue } {
+  #variable(name: string): { value: FieldValue } {
     const found = this.#variables.findLast((v) => v.name === name);
     if (found === undefined) throw templateError(`there is no variable ${name}`);
     return found;
   }
 
-  #value({ commands }: Pipeline, dot: TemplateValue): TemplateValue {
-    let piped: readonly TemplateValue[] = [];
+  #value({ commands }: Pipeline, dot: TemplateValue): FieldValue {
+    let piped: readonly FieldValue[] = [];
     for (const [first, ...others] of commands) {
       if (first === undefined) continue;
       const value = 'call' in first.of ? this.#call(first.of.call, others, piped, dot) : this.#operand(first, dot);
@@ -305,38 +312,46 @@ class Evaluation {
     return piped[0];
   }
 
-  #call(
-    name: string,
-    operands: readonly Operand[],
-    piped: readonly TemplateValue[],
-    dot: TemplateValue,
-  ): TemplateValue {
+  #call(name: string, operands: readonly Operand[], piped: readonly FieldValue[], dot: TemplateValue): FieldValue {
     if (piped.length > 0) checkPipedCall(name, operands);
-    const args: TemplateValue[] = [];
+    const args: FieldValue[] = [];
     for (const operand of operands) {
       const value = this.#operand(operand, dot);
       // As in Go, `and` and `or` stop at the argument that decides, so that it can guard the later ones.
-      if (name === (isTemplateTruthy(value) ? 'or' : 'and')) return value;
+      if (name === (isTemplateTruthy(orMissing(value)) ? 'or' : 'and')) return value;
       args.push(value);
     }
     args.push(...piped);
-    if (this.#options.strict) checkArguments(name, args);
-    return this.#options.functions[name]?.(args);
+    // These return an argument or a part of it, which may be an omitted field.
+    if (name === 'and' || name === 'or') return args.at(-1);
+    if (name === 'index') return args.slice(1).map(orDefault).reduce<FieldValue>(indexValue, args[0]);
+    const values = resolveArguments(name, args);
+    if (this.#options.strict) checkArguments(name, values);
+    return this.#options.functions[name]?.(values);
   }
 
-  #operand({ of, fields }: Operand, dot: TemplateValue): TemplateValue {
-    let value: TemplateValue;
+  #operand({ of, fields }: Operand, dot: TemplateValue): FieldValue {
+    let value: FieldValue;
     if ('literal' in of) value = of.literal;
     else if ('commands' in of) value = this.#value(of, dot);
     else if ('call' in of) value = this.#call(of.call, [], [], dot);
     else value = of.name === '.' ? dot : this.#variable(of.name).value;
     for (const name of fields) {
       const parent = value;
-      value = value instanceof Map ? (value as ReadonlyMap<string, JsonTree>).get(name) : undefined;
-      if (value === undefined && this.#options.strict) throw missingFieldError(parent, name);
+      value = readField(parent, name);
+      if (value === undefined && this.#options.strict) throw missingFieldError(orDefault(parent), name);
     }
     return value;
   }
+}
+
+/** What a function gets for an omitted protobuf field, and for a value that was guessed to be YAML. */
+function resolveArguments(name: string, args: readonly FieldValue[]): TemplateValue[] {
+  const compares = comparingFunctions.has(name);
+  // A comparison with nil tests for existence too.
+  if (name === 'exists' || name === 'not' || (compares && args.includes(null))) return args.map(orMissing);
+  const values = args.map(orDefault);
+  return compares && values.some((v) => typeof v === 'string') ? values.map(orStoredText) : values;
 }
 
 const findLiteralText = (operand: Operand | undefined): string | undefined =>

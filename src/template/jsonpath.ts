@@ -4,6 +4,7 @@
  */
 import { ExpressionScanner } from './scanner.ts';
 import type { JsonTree } from '../decode/json-text.ts';
+import { type FieldValue, orDefault, orMissing, readField } from './decoded-fields.ts';
 import { compareJsonTrees, type OutputTemplate, formatJsonTree } from './output-template.ts';
 import { OperationError } from '../base/operation-error.ts';
 import { bytesToArgument } from '../base/text/quote.ts';
@@ -174,12 +175,11 @@ const childrenOf = (v: JsonTree): readonly JsonTree[] => (isMap(v) ? [...v.value
  * Looks up a field by its whole name, dots included. If there is no such field, treats the dots as separators of a
  * nested path, as kubectl does.
  */
-function findField(v: JsonTree, name: string): readonly JsonTree[] {
-  if (!isMap(v)) return [];
-  const found = v.get(name);
+function findField(v: FieldValue, name: string): readonly FieldValue[] {
+  const found = readField(v, name);
   if (found !== undefined) return [found];
   const dot = name.indexOf('.');
-  const inner = dot < 0 ? undefined : v.get(name.slice(0, dot));
+  const inner = dot < 0 ? undefined : readField(v, name.slice(0, dot));
   return inner === undefined ? [] : findField(inner, name.slice(dot + 1));
 }
 
@@ -195,15 +195,16 @@ class Evaluation {
     this.#root = root;
   }
 
-  valuesOf({ absolute, steps }: Path, current: JsonTree): readonly JsonTree[] {
-    let values: readonly JsonTree[] = [absolute ? this.#root : current];
+  /** @param resolve  says what an omitted protobuf field at the end of the path counts as */
+  valuesOf({ absolute, steps }: Path, current: JsonTree, resolve = orDefault): readonly JsonTree[] {
+    let values: readonly FieldValue[] = [absolute ? this.#root : current];
     for (const step of steps) {
       const before = values;
       // With several field names, results are ordered by name first, then by item.
       if (step.kind === 'fields') values = step.names.flatMap((name) => before.flatMap((v) => findField(v, name)));
-      else values = before.flatMap((v) => this.#step(step, v));
+      else values = before.flatMap((v) => this.#step(step, orMissing(v) ?? null));
     }
-    return values;
+    return values.map(resolve).filter((v) => v !== undefined);
   }
 
   #step(step: Exclude<Step, { readonly kind: 'fields' }>, v: JsonTree): readonly JsonTree[] {
@@ -222,7 +223,10 @@ class Evaluation {
   }
 
   #holds({ left, operator, right }: Extract<Step, { readonly kind: 'filter' }>, item: JsonTree): boolean {
-    const values = (o: Operand): readonly JsonTree[] => ('literal' in o ? [o.literal] : this.valuesOf(o, item));
+    // A comparison with null tests for existence too.
+    const testsExistence = right === undefined || [left, right].some((o) => 'literal' in o && o.literal === null);
+    const values = (o: Operand): readonly JsonTree[] =>
+      'literal' in o ? [o.literal] : this.valuesOf(o, item, testsExistence ? orMissing : orDefault);
     if (operator === undefined || right === undefined) return values(left).length > 0;
     const others = values(right);
     return values(left).some((a) => others.some((b) => compareJsonTrees(a, operator, b)));

@@ -3,7 +3,7 @@ import { templateError, type TemplateValue } from './template-value.ts';
 
 /** Functions that would turn a missing value into text. */
 const printingFunctions = new Set(['print', 'println', 'printf', 'base64decode']);
-const comparingFunctions = new Set(['eq', 'ne', 'lt', 'le', 'gt', 'ge']);
+export const comparingFunctions = new Set(['eq', 'ne', 'lt', 'le', 'gt', 'ge']);
 
 /** @throws OperationError */
 export function checkArguments(name: string, args: readonly TemplateValue[]): void {

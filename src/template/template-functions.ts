@@ -2,6 +2,7 @@
 import { posix } from 'node:path';
 import { stringifyDecodedJson, type JsonTree } from '../decode/json-text.ts';
 import { argumentToBytes, bytesToArgument } from '../base/text/quote.ts';
+import { type FieldValue, OmittedField, orDefault, orStoredText, readField } from './decoded-fields.ts';
 import { compareJsonTrees, formatJsonTree } from './output-template.ts';
 import { sprintf } from './printf.ts';
 import {
@@ -12,8 +13,10 @@ import {
   type TemplateValue,
 } from './template-value.ts';
 
-function indexValue(v: TemplateValue, at: TemplateValue): TemplateValue {
-  if (v instanceof Map) return (v as ReadonlyMap<string, JsonTree>).get(String(at));
+export function indexValue(parent: FieldValue, at: TemplateValue): FieldValue {
+  const v = orDefault(parent);
+  if (v instanceof Map || (parent instanceof OmittedField && parent.message !== undefined))
+    return readField(parent, String(at));
   const found = Array.isArray(v) && typeof at === 'number' && at >= 0 ? (v as readonly JsonTree[])[at] : undefined;
   if (found === undefined)
     throw templateError(`the index function found no item at position ${formatTemplateValue(at)}`);
@@ -48,7 +51,8 @@ const comparisonFunction =
       ? compareJsonTrees(compareStrings(a, b), operator, 0)
       : compareJsonTrees(a, operator, b);
 
-function requireString(name: string, v: TemplateValue): string {
+function requireString(name: string, given: TemplateValue): string {
+  const v = orStoredText(given);
   if (typeof v !== 'string') throw templateError(`an argument of ${name} is missing, or is not a string`);
   return v;
 }
@@ -82,9 +86,6 @@ export const argumentCounts: Readonly<Record<string, readonly [number, number]>>
 );
 
 export const templateFunctions: TemplateFunctions = {
-  and: (args) =>
-    args[args.findIndex((v) => !isTemplateTruthy(v))] ?? (args.every(isTemplateTruthy) ? args.at(-1) : undefined),
-  or: (args) => args.find(isTemplateTruthy) ?? args.at(-1),
   not: ([v]) => !isTemplateTruthy(v),
   eq: ([a = null, ...others]) => others.some((b = null) => compareJsonTrees(a, '==', b)),
   ne: comparisonFunction('!='),
@@ -93,7 +94,6 @@ export const templateFunctions: TemplateFunctions = {
   gt: comparisonFunction('>'),
   ge: comparisonFunction('>='),
   len: ([v]) => lengthOf(v),
-  index: ([v, ...at]) => at.reduce(indexValue, v),
   // As in Go, there is a space between two values if neither is a string.
   print: (args) =>
     args
@@ -125,7 +125,7 @@ export const templateFunctions: TemplateFunctions = {
     // An empty list is stored as an empty value.
     if (items === '') return '';
     if (!Array.isArray(items)) throw templateError('the first argument of join must be a list');
-    return items.map(formatJsonTree).join(requireString('join', separator));
+    return items.map((item: JsonTree) => formatJsonTree(orStoredText(item))).join(requireString('join', separator));
   },
   replace: replaceText,
 };

@@ -2,6 +2,7 @@
 import { OperationError } from '../base/operation-error.ts';
 import { quote } from '../base/text/quote.ts';
 import type { JsonTree } from '../decode/json-text.ts';
+import { orStoredText } from './decoded-fields.ts';
 import { formatJsonTree } from './output-template.ts';
 
 /** JSON, or `undefined` for a missing field. */
@@ -19,7 +20,7 @@ export function isTemplateTruthy(v: TemplateValue): boolean {
 }
 
 export function formatTemplateValue(v: TemplateValue): string {
-  return v === undefined || v === null ? '<no value>' : formatJsonTree(v);
+  return v === undefined || v === null ? '<no value>' : formatJsonTree(orStoredText(v));
 }
 
 const describedLengthMax = 60;

@@ -3,8 +3,11 @@
  * base64, and without zero values.
  */
 import type { ResponseHeader } from '../../api/gen/etcdserverpb.ts';
+import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { messageFields, type FieldRow } from '../../api/gen/schema.ts';
 import { asBuffer } from '../../base/bytes.ts';
+import { templateMarks } from '../../decode/template-marks.ts';
+import type { DecodedValue } from '../../decode/values.ts';
 import { BufferedStdout } from '../process/output.ts';
 import { formatDuration } from '../../base/duration.ts';
 import { isValidUtf8 } from '../../base/text/quote.ts';
@@ -24,12 +27,32 @@ export interface JsonStyle {
   readonly zeroValues?: boolean | 'hidden' | undefined;
   /** Returns JSON to print instead of a key's value; undefined to print the bytes. */
   readonly value?: ((value: Uint8Array) => string | undefined) | undefined;
+  /** The JSON of `templateMarks.emptyMessage`. */
+  readonly emptyMessage?: string | undefined;
 }
 
 const defaultJsonStyle: JsonStyle = { utf8: false, hexIds: false };
 
-export function jsonStyleFromOptions({ utf8, decode, zeroValues }: PrintOptions): JsonStyle {
-  return { utf8, zeroValues, hexIds: false, value: decode && ((value) => decode(value)?.json()) };
+export function jsonStyleFromOptions({ utf8, decode, zeroValues, reader }: PrintOptions): JsonStyle {
+  const value = decode && ((bytes: Uint8Array) => formatDecodedJson(decode(bytes), reader));
+  return {
+    utf8,
+    zeroValues,
+    hexIds: false,
+    value,
+    emptyMessage: reader && formatDecodedJson(decode?.emptyMessage, reader),
+  };
+}
+
+/** The JSON of a decoded value, with the `templateMarks` that its reader needs. */
+export function formatDecodedJson(
+  decoded: DecodedValue | undefined,
+  reader: PrintOptions['reader'],
+): string | undefined {
+  if (reader === undefined) return decoded?.json();
+  return (
+    (reader === 'template' ? decoded?.jsonWithText?.() : undefined) ?? decoded?.jsonWithDefaults?.() ?? decoded?.json()
+  );
 }
 
 /** A JSON string with the same escapes as in Go. */
@@ -105,8 +128,13 @@ export function formatMessageJson(typeName: string, message: object, style: Json
         parts.push(`"${wireName}_base64":${formatJsonBytes(value as Uint8Array)}`);
     }
   }
+  if (style.emptyMessage !== undefined && typeName === 'mvccpb.KeyValue' && hasEmptyValue(message as KeyValue))
+    parts.push(`"${templateMarks.emptyMessage}":${style.emptyMessage}`);
   return `{${parts.join(',')}}`;
 }
+
+/** A deleted key has no value at all, and the version 0. */
+const hasEmptyValue = ({ value, version }: KeyValue): boolean => value.length === 0 && version > 0;
 
 /** The header's fields without braces, for messages in which etcd's client embeds them. */
 function formatEmbeddedHeader(header: ResponseHeader | undefined): string {

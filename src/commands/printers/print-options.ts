@@ -1,9 +1,11 @@
-import type { DecodedValue } from '../../decode/values.ts';
+import type { DisplayDecoder } from '../../decode/values.ts';
 import type { KeyValueColumn } from './columns.ts';
 
 export interface PrintOptions {
   /** JSON includes fields with a zero value, for Go templates: see `hidden-fields.ts`. */
   readonly zeroValues?: false | 'hidden';
+  /** The language that reads the JSON, if it is not printed itself. */
+  readonly reader?: 'template' | 'jsonpath' | undefined;
   readonly hex: boolean;
   /** Values without their keys. */
   readonly valueOnly: boolean;
@@ -16,7 +18,7 @@ export interface PrintOptions {
   /** Prints a table that may be longer than the terminal. */
   readonly page: (text: string) => void;
   /** Decodes the value of a key; returns undefined to show it unchanged. */
-  readonly decode?: ((value: Uint8Array) => DecodedValue | undefined) | undefined;
+  readonly decode?: DisplayDecoder | undefined;
   /** The selected columns, for formats that have columns. */
   readonly pairColumns?: readonly KeyValueColumn[] | undefined;
 }

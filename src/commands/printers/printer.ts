@@ -85,7 +85,8 @@ async function loadFormat(format: string, { pairColumns }: PrintOptions, own: bo
 
 /** @throws CommandError for an unknown format */
 export async function makePrinter(format: string, given: PrintOptions, own: boolean): Promise<Printer> {
-  const options: PrintOptions = { ...given, zeroValues: needsHiddenFields(format) && 'hidden' };
+  const reader = /^(?:go-)?(template|jsonpath)=/.exec(format)?.[1] as PrintOptions['reader'];
+  const options: PrintOptions = { ...given, reader, zeroValues: needsHiddenFields(format) && 'hidden' };
   const table = await addValueDecoding(format, (await loadFormat(format, options, own))(options), options);
   // Scripts may depend on etcdctl's exact message, so add the hint only on a terminal.
   const hint =

@@ -1,6 +1,8 @@
 /** `--jsonpath` and `--template`: prints responses in the user's own format, with the data of `-w json --utf8`. */
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { parseJsonTree, type JsonTree } from '../../decode/json-text.ts';
+import { templateMarkPrefix } from '../../decode/template-marks.ts';
+import { resolveTemplateMarks } from '../../template/decoded-fields.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { BufferedStdout } from '../process/output.ts';
 import { hideMarkedFields } from './hidden-fields.ts';
@@ -15,8 +17,10 @@ const bufferedBytesMax = 64 * 1024 * 1024;
 
 export function templateOutputFormat(options: PrintOptions, rendering: OutputTemplate): OutputFormat {
   const style = { ...jsonStyleFromOptions(options), utf8: true };
-  const parse = (json: string): JsonTree =>
-    options.zeroValues === 'hidden' ? hideMarkedFields(parseJsonTree(json)) : parseJsonTree(json);
+  const parse = (json: string): JsonTree => {
+    const tree = options.zeroValues === 'hidden' ? hideMarkedFields(parseJsonTree(json)) : parseJsonTree(json);
+    return json.includes(templateMarkPrefix) ? resolveTemplateMarks(tree) : tree;
+  };
   const terminal = process.stdout.isTTY === true;
   const finish = (out: BufferedStdout, text: string): void => {
     // As in kubectl, only the template or JSONPath expression adds newlines. On a terminal, add a final one so that the

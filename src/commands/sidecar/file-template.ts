@@ -4,10 +4,11 @@ import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { quote } from '../../base/text/quote.ts';
 import { parseJsonTree, type JsonTree } from '../../decode/json-text.ts';
 import type { ValueDecoder } from '../../decode/values.ts';
+import { resolveTemplateMarks } from '../../template/decoded-fields.ts';
 import { compileGoTemplate } from '../../template/go-template.ts';
 import type { TemplateFunctions } from '../../template/template-functions.ts';
 import { formatTemplateValue, templateError } from '../../template/template-value.ts';
-import { formatMessageJson, type JsonStyle } from '../printers/json.ts';
+import { formatDecodedJson, formatMessageJson, type JsonStyle } from '../printers/json.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { KeyLists } from './key-lists.ts';
 
@@ -16,17 +17,27 @@ type Fields = ReadonlyMap<string, JsonTree>;
 export interface FileTemplateOptions {
   readonly prefix: string;
   readonly decode: ValueDecoder | undefined;
+  /** Whether a value that `decode` refuses is passed on unchanged, as for `--decode auto`. */
+  readonly allowsUndecoded?: boolean;
   readonly env: NodeJS.ProcessEnv;
 }
 
 /** @throws OperationError for an invalid template; the result throws it for data that does not fit the template */
 export function compileFileTemplate(
   text: string,
-  { prefix, decode, env }: FileTemplateOptions,
+  { prefix, decode, allowsUndecoded = false, env }: FileTemplateOptions,
 ): (snapshot: RangeResponse) => string {
-  const style: JsonStyle = { utf8: true, hexIds: false, zeroValues: true, value: (bytes) => decode?.(bytes).json() };
+  const decodeToJson = (bytes: Uint8Array): string | undefined => {
+    try {
+      return formatDecodedJson(decode?.(bytes), 'template');
+    } catch (error) {
+      if (allowsUndecoded) return undefined;
+      throw error;
+    }
+  };
+  const style: JsonStyle = { utf8: true, hexIds: false, zeroValues: true, value: decodeToJson };
   const convert = (type: string, message: object): Fields =>
-    parseJsonTree(formatMessageJson(type, message, style)) as Fields;
+    resolveTemplateMarks(parseJsonTree(formatMessageJson(type, message, style))) as Fields;
   // Most keys stay the same from one rendering to the next.
   const converted = new WeakMap<KeyValue, Fields>();
   const convertKey = (kv: KeyValue): Fields => {

@@ -99,7 +99,12 @@ export const renderCommand = defineCommand({
     const [templateFile, to] = [flags.string('template-file'), flags.string('to')];
     const decode = await valueDecoderFromFlags(flags);
     const text = readTemplate(templateFile);
-    const template = compileFileTemplate(text, { prefix, decode, env });
+    const template = compileFileTemplate(text, {
+      prefix,
+      decode,
+      allowsUndecoded: flags.string('decode') === 'auto',
+      env,
+    });
     const reporter = createReporter(inv);
     keepErrorOnOwnStream();
     if (text === '') reporter.warn(`the template ${templateFile} is empty, so the result is empty too`);

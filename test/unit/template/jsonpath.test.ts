@@ -42,6 +42,7 @@ describe('compileJsonPath', () => {
     ['{.users[1].user.*}', 'admin secret'],
     ['.users[*].name', 'myself e2e'],
     ['{"\\u00fc {}"}', 'ü {}'],
+    ['{.items[?(@.status.addresses[*].type=="another")].metadata.name}', '127.0.0.2'],
   ])('evaluates %s', (expression, text) => {
     expect(compileJsonPath(expression).whole(list)).toBe(text);
   });

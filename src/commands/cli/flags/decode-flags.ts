@@ -2,7 +2,7 @@
 import { readFileSync, existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { detectUtf16Bom } from '../../../base/text/file-text.ts';
-import type { ValueDecoder, DecodedValue } from '../../../decode/values.ts';
+import type { DisplayDecoder, ValueDecoder } from '../../../decode/values.ts';
 import { badArgsError, CommandError, ExitCode } from '../../process/exit.ts';
 import { formatIoError } from '../../../base/text/io-error.ts';
 import { writeStderr } from '../../process/output.ts';
@@ -61,6 +61,28 @@ function readImportedSchema(name: string, directories: readonly string[]): strin
   return undefined;
 }
 
+/** Number of unknown fields that one command names. */
+const unknownFieldsMax = 20;
+
+/** Wraps a decoder so that it names each unknown field once. */
+function hintAtUnknownFields(decode: ValueDecoder): ValueDecoder {
+  const named = new Set<string>();
+  return (value) => {
+    const decoded = decode(value);
+    const fields = [...(decoded.unknownFields ?? [])]
+      .filter((field) => !named.has(field))
+      .slice(0, unknownFieldsMax - named.size);
+    if (fields.length === 0) return decoded;
+    for (const field of fields) named.add(field);
+    const cause =
+      decoded.form === 'proto'
+        ? 'check --proto-file and --proto-type'
+        : 'another version of Kubernetes wrote the object';
+    writeStderr(`hint: fields that the schema lacks are left out: number ${fields.join(', ')}; ${cause}\n`);
+    return decoded;
+  };
+}
+
 /** The decoder selected by the flags; undefined without one. @throws CommandError */
 export async function valueDecoderFromFlags(
   flags: ParsedFlags<Partial<DecodeFlags>>,
@@ -79,11 +101,12 @@ export async function valueDecoderFromFlags(
   const roots = flags.strings('proto-path');
   const path = [file, ...roots.map((root) => join(root, file))].find((candidate) => existsSync(candidate)) ?? file;
   try {
-    return createValueDecoder(form, {
+    const decode = createValueDecoder(form, {
       schema: file === '' ? '' : readSchemaFile(path),
       type: flags.string('proto-type') || undefined,
       readImport: (name) => readImportedSchema(name, [...roots, dirname(path), '.']),
     });
+    return hintAtUnknownFields(decode);
   } catch (error) {
     if (error instanceof ProtoSchemaError) throw badArgsError(`${file}: ${error.message}`, 'unusableProtoSchema');
     throw new CommandError(ExitCode.IO, formatIoError(error));
@@ -95,12 +118,12 @@ export async function valueDecoderFromFlags(
  * undefined so that the value is shown unchanged. It prints a hint at the first such value.
  */
 export async function displayDecoderFromFlags(
-  flags: ParsedFlags<Partial<DecodeFlags>>,
-): Promise<((value: Uint8Array) => DecodedValue | undefined) | undefined> {
+  flags: ParsedFlags<Partial<DecodeFlags & { 'keys-only': 'bool' }>>,
+): Promise<DisplayDecoder | undefined> {
   const decode = await valueDecoderFromFlags(flags);
   if (decode === undefined) return undefined;
   let isReported = false;
-  return (value) => {
+  const show: DisplayDecoder = (value) => {
     // The key was deleted, or its value was not requested.
     if (value.length === 0) return undefined;
     try {
@@ -116,4 +139,7 @@ export async function displayDecoderFromFlags(
       return undefined;
     }
   };
+  const hasValues = !(flags.has('keys-only') && flags.bool('keys-only'));
+  const isProto = flags.string('proto-file') !== '';
+  return Object.assign(show, { emptyMessage: isProto && hasValues ? decode(new Uint8Array(0)) : undefined });
 }
