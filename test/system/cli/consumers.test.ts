@@ -1,5 +1,6 @@
 // Lets other programs judge our output: PyYAML (YAML 1.1), the libraries of Helm and kubectl, and a YAML 1.2 parser.
 // The generators avoid the differences that docs/guides/output.md lists.
+// @module-tag long
 import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
