@@ -139,8 +139,12 @@ export class Client {
       checkCallOptions(options ?? {}, [method, request, options, ...extra]);
     const fresh = this.#watches.unconfirmed();
     const answer = await this.connection.call(method, request, options);
-    if (fresh.length > 0 && !mayBeOutdated(method as rpc.MethodDef, request, answer))
-      for (const watcher of fresh) watcher.startNoLaterThan(firstUnseenRevision(method.path, answer));
+    const { header } = answer as Partial<ClientGetResponse>;
+    if (header === undefined) return answer;
+    this.#watches.observe(header.revision);
+    if (fresh.length === 0 || cachedHeaders.has(header)) return answer;
+    const mayBeOutdated = !needsLeader(method as rpc.MethodDef, request);
+    for (const watcher of fresh) watcher.startNoLaterThan(firstUnseenRevision(method.path, answer), mayBeOutdated);
     return answer;
   };
 
@@ -596,12 +600,6 @@ export class Client {
     this.close();
     return Promise.resolve();
   }
-}
-
-/** Whether a response may come from a cache or a lagging member, so that its revision may be long past. */
-function mayBeOutdated(method: rpc.MethodDef, request: unknown, answer: unknown): boolean {
-  const { header } = answer as Partial<ClientGetResponse>;
-  return header !== undefined && (cachedHeaders.has(header) || !needsLeader(method, request));
 }
 
 /**

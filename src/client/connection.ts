@@ -27,6 +27,8 @@ import { awaitWithDeadline } from './timers.ts';
 const authService = '/etcdserverpb.Auth/';
 
 export class FailoverConnection implements CallLayer {
+  /** @internal */
+  readonly seen = { revision: 0 };
   readonly #options: ClientOptions;
   readonly #balancer: EndpointBalancer;
   readonly #auth: Authenticator;

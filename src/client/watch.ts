@@ -139,6 +139,7 @@ export class WatchClient {
   #opening = false;
   #pause = resumeMs;
   #refusals = 0;
+  readonly #seen: { revision: number };
   readonly #abort = new AbortController();
 
   /**
@@ -148,6 +149,7 @@ export class WatchClient {
    */
   constructor(connection: CallLayer, options?: CallOptions) {
     this.#connection = connection;
+    this.#seen = connection.seen ?? { revision: 0 };
     this.#movesOn = options === undefined && connection.choosesLeader !== true;
     this.#options = options ?? (this.#movesOn ? requireLeader : {});
   }
@@ -161,6 +163,7 @@ export class WatchClient {
     }
     this.#watchers.add(watcher);
     if (watcher.nextRevision === 0) {
+      watcher.revisionBefore = this.#seen.revision;
       this.#beginning.add(watcher);
       const stands = (): unknown => this.#beginning.delete(watcher);
       watcher.ready.then(stands, stands);
@@ -168,6 +171,11 @@ export class WatchClient {
     if (this.#stream !== undefined) this.#create(watcher);
     else void this.#open();
     return watcher;
+  }
+
+  /** Records a revision that the store has reached. No later watch needs to start at or before it. */
+  observe(revision: number): void {
+    if (revision > this.#seen.revision) this.#seen.revision = revision;
   }
 
   /** Returns the watches that have no start revision and that the server has not confirmed yet. */
@@ -448,6 +456,7 @@ export class WatchClient {
       return;
     }
     watcher.observe(m.header);
+    this.observe(m.events.at(-1)?.kv?.modRevision ?? 0);
     this.#progress?.requests.responded(watcher.origin);
     if (m.events.length === 0 && !m.fragment && watcher.request.progressNotify !== true)
       watcher.passed(responseRevision(m));
@@ -542,9 +551,9 @@ export class WatchClient {
     // Until the client cancels it, a watch that failed on a compaction prevents the server from answering progress
     // requests on this stream.
     if (m.compactRevision !== 0) this.#stream?.send({ cancelRequest: { watchId: m.watchId } });
-    if (watcher.overlap && m.compactRevision !== 0 && m.compactRevision <= watcher.nextRevision) {
-      // Only the extra revision requested by `overlap` is compacted. Its events would be dropped anyway, so retry
-      // without it.
+    // The events of the extra revision that `overlap` requests would be dropped anyway.
+    const isOverlapCompacted = watcher.overlap && m.compactRevision !== 0 && m.compactRevision <= watcher.nextRevision;
+    if (isOverlapCompacted || watcher.skipCompacted(m.compactRevision)) {
       watcher.overlap = false;
       watcher.interrupted();
       this.#create(watcher);

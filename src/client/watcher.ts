@@ -89,10 +89,16 @@ export class Watcher implements AsyncIterable<WatchBatch> {
   repeatsBefore = 0;
   /** The latest position of the store that this watch, or the read that it continues, has seen. @internal */
   seen: StorePosition = { revision: 0 };
+  /** The highest revision that the client had seen when the watch was created. @internal */
+  revisionBefore = 0;
   /** The server's answer that ended the watch. @internal */
   canceledBy: WatchResponse | undefined;
   readonly #ready = createDeferred();
   #latestStartRevision = Infinity;
+  /** The same from serializable reads, whose revision may be long past. */
+  #tentativeStartRevision = Infinity;
+  /** The watch may skip compacted revisions below this one, since only a serializable read has asked for them. */
+  #firstRequiredRevision = 0;
   readonly #hub: WatcherOwner;
   readonly #queue: WatchBatch[] = [];
   #queuedBytes = 0;
@@ -179,11 +185,13 @@ export class Watcher implements AsyncIterable<WatchBatch> {
   /**
    * Caps the start revision of a watch that is not confirmed yet. The client calls this with a revision that it has
    * learned from another response, so that the watch misses no change from that revision on.
+   * @param mayBeOutdated  whether that response may come from a lagging member or a proxy's cache
    * @internal
    */
-  startNoLaterThan(revision: number | undefined): void {
-    if (revision !== undefined && !this.confirmed)
-      this.#latestStartRevision = Math.min(this.#latestStartRevision, revision);
+  startNoLaterThan(revision: number | undefined, mayBeOutdated = false): void {
+    if (revision === undefined || this.confirmed) return;
+    if (mayBeOutdated) this.#tentativeStartRevision = Math.min(this.#tentativeStartRevision, revision);
+    else this.#latestStartRevision = Math.min(this.#latestStartRevision, revision);
   }
 
   /**
@@ -192,7 +200,17 @@ export class Watcher implements AsyncIterable<WatchBatch> {
    * @internal
    */
   firstWantedRevision(confirmedAt: number): number {
-    return Math.min(confirmedAt + 1, this.#latestStartRevision);
+    this.#firstRequiredRevision = Math.min(confirmedAt + 1, this.#latestStartRevision);
+    // A revision that the store has not reached may be from before a restore.
+    const past = this.revisionBefore <= confirmedAt ? this.revisionBefore : 0;
+    return Math.min(this.#firstRequiredRevision, Math.max(this.#tentativeStartRevision, past + 1));
+  }
+
+  /** Moves the watch past a compaction, and returns true, if it requires none of the compacted revisions. @internal */
+  skipCompacted(compactRevision: number): boolean {
+    if (compactRevision <= this.nextRevision || compactRevision > this.#firstRequiredRevision) return false;
+    this.nextRevision = Math.min(compactRevision + 1, this.#firstRequiredRevision);
+    return true;
   }
 
   /**

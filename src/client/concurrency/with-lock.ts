@@ -38,7 +38,8 @@ const defaultTtlSeconds = 10;
  * new session.
  *
  * The signal that `work` receives fires when the lock is lost, and also when `work` has returned or thrown, before the
- * lock is released. It thus stops tasks that `work` has left running. `lock.lost` fires only for a loss.
+ * lock is released. It thus stops tasks that `work` has left running. `lock.lost` fires only for a loss. The option
+ * `signal` ends only the wait for the lock: to stop the work too, combine both signals with `AbortSignal.any`.
  *
  *   const total = await withLock(client, 'jobs/nightly', async (lock, signal) => {
  *     await report({ signal }); // stop when the lock is lost

@@ -46,6 +46,8 @@ export interface CallLayer {
   readonly monitor?: ((slot: BalancerEndpoint, onStuck: () => void) => () => void) | undefined;
   /** The number of successful logins so far. @internal */
   readonly logins?: number | undefined;
+  /** The highest revision that the clients of this connection have seen. They update it. @internal */
+  readonly seen?: { revision: number } | undefined;
   /** Logs in now rather than with the first call. @throws EtcdError */
   login(timeoutMs: number): Promise<void>;
   /**
@@ -111,6 +113,11 @@ export abstract class PassThroughLayer implements CallLayer {
   /** @internal */
   get logins(): number | undefined {
     return this.below.logins;
+  }
+
+  /** @internal */
+  get seen(): CallLayer['seen'] {
+    return this.below.seen;
   }
 
   login(timeoutMs: number): Promise<void> {

@@ -34,7 +34,7 @@ export interface PeriodicOptions extends WaitOptions {
 
 const knownOptions = {
   ...waitOptionSchema,
-  everyMs: 'number',
+  everyMs: true,
   ttlSeconds: true,
   onError: 'function',
 } as const satisfies OptionSchema<PeriodicOptions>;
@@ -91,10 +91,12 @@ async function runWhileHeld(
   client: Client,
   key: Uint8Array,
   mutex: Mutex,
-  { everyMs, onError }: PeriodicOptions,
+  { everyMs: interval, onError }: PeriodicOptions,
   task: (run: PeriodicRun) => Promise<void> | void,
   signal: AbortSignal,
 ): Promise<SessionLoopOutcome> {
+  // Plain JavaScript may pass a duration object or a string.
+  const everyMs = Number(interval as unknown);
   const { leaseClock } = client.connection;
   const wallMs = (): number => Date.now() + Math.round(leaseClock?.skippedMs ?? 0);
   while (!signal.aborted) {

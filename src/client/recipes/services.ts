@@ -43,7 +43,10 @@ const knownOptions = {
 
 /** A registered endpoint. */
 export interface Registration {
-  /** Removes the endpoint; resolves when it is removed. */
+  /**
+   * Removes the endpoint; resolves when it is removed. During an outage it throws after `reachTimeoutMs`, and the
+   * endpoint expires after its TTL, so a shutdown need not wait for it.
+   */
   close(): Promise<void>;
 }
 

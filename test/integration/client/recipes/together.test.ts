@@ -85,6 +85,9 @@ describe('a new watch', () => {
     for await (const { events } of watcher) return String(events[0].kv.key);
   }
 
+  /** The client does not see the responses of calls on its connection. */
+  const putAsOtherClient = (key: string) => client.connection.call(lib.rpc.KV.put, { key: Buffer.from(key) });
+
   it('does not replay the past after a cached read', async () => {
     const cached = lib.withLeasing(client, 'owners/');
     await cached.get('settings');
@@ -98,6 +101,21 @@ describe('a new watch', () => {
     const proxied = lib.withNamespace(client, '', { closeParent: false });
     vi.spyOn(proxied.connection, 'call').mockResolvedValueOnce(outdated);
     expect(await watchAround(proxied, () => proxied.get('settings', { serializable: true }))).toBe('commands/new');
+  });
+
+  it('misses no change after a serializable read', async () => {
+    const read = () => client.get('settings', { serializable: true }).then(() => putAsOtherClient('commands/between'));
+    expect(await watchAround(client, read)).toBe('commands/between');
+  });
+
+  it('continues after the compaction if the revision of a serializable read is compacted', async () => {
+    const outdated = await client.get('settings');
+    await putAsOtherClient('commands/older');
+    const { header } = await putAsOtherClient('commands/old');
+    await client.connection.call(lib.rpc.KV.compact, { revision: header.revision, physical: true });
+    vi.spyOn(client.connection, 'call').mockResolvedValueOnce(outdated);
+    const read = () => client.get('settings', { serializable: true }).then(() => putAsOtherClient('commands/between'));
+    expect(await watchAround(client, read)).toBe('commands/between');
   });
 
   it('misses no change after an uncached read', async () => {
@@ -131,9 +149,15 @@ describe("withLock's signal", () => {
   });
 });
 
-it('runPeriodically rejects an interval that is a string', async () => {
-  const options = { everyMs: '200' as never, signal: AbortSignal.abort() };
-  await expect(lib.runPeriodically(client, 'task', options, () => undefined)).rejects.toThrow(TypeError);
+it.each([
+  ['a string', '20'],
+  ['a duration object', { valueOf: () => 20 }],
+])('runPeriodically repeats its task with an interval that is %s', async (_, everyMs) => {
+  const [dues, stop] = [[] as number[], new AbortController()];
+  await lib.runPeriodically(client, 'task', { everyMs: everyMs as never, signal: stop.signal }, ({ due }) => {
+    if (dues.push(due.getTime()) === 2) stop.abort();
+  });
+  expect(dues[1] - dues[0]).toBeGreaterThanOrEqual(20);
 });
 
 it("closing a namespace ends the sessions and watches of its wrappers, but not its parent's", async () => {
