@@ -7,7 +7,16 @@
  *
  *   news/subscriptions/NAME    {"format":1,"createRevision":17}
  *
- * That key is optional: versions up to 0.7.0 neither write nor delete it, and a user may lack permission for it.
+ * That key is optional: versions up to 0.7.0 neither write nor delete it, and a user may lack permission for it. A copy
+ * can also get the recorded create revision, so `make-mirror --promote` resets the positions (`ops/mirror/promotion.ts`).
+ *
+ * Copied messages can share a revision. They are delivered by name, the position stays just below their revision, and the
+ * subscription names the last one that was processed, in Latin-1:
+ *
+ *   news/positions/NAME        41
+ *   news/subscriptions/NAME    {"format":1,"createRevision":17,"progress":{"revision":42,"name":"17…"}}
+ *
+ * That field counts only while both keys have the same mod revision, so any other write of the position voids it.
  */
 import type { ResponseHeader } from '../../api/gen/etcdserverpb.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
@@ -49,12 +58,30 @@ function findRecordedRevision(position: KeyValue, subscription: KeyValue | undef
   // An older key was left behind by an earlier subscription of that name. A copy does not look like that, since it writes
   // keys in the order of their changes or of their names.
   if (subscription === undefined || subscription.modRevision < position.createRevision) return undefined;
+  return parseSubscription(subscription)?.createRevision;
+}
+
+interface Subscription {
+  readonly format: 1;
+  readonly createRevision: number;
+  readonly progress?: { readonly revision: number; readonly name: string } | undefined;
+}
+
+/** Returns undefined for a key that is missing, or is not a subscription of a known format. */
+export function parseSubscription(kv: KeyValue | undefined): Subscription | undefined {
   try {
-    const { format, createRevision } = JSON.parse(utf8Text(subscription.value)) as Record<string, unknown>;
-    return format === 1 && typeof createRevision === 'number' ? createRevision : undefined;
+    const parsed = kv && (JSON.parse(utf8Text(kv.value)) as Subscription);
+    return parsed?.format === 1 && typeof parsed.createRevision === 'number' ? parsed : undefined;
   } catch {
     return undefined;
   }
+}
+
+/** Returns the name of the last processed message of the revision after the position, if there is one. */
+function decideLastName(position: KeyValue, subscription: KeyValue | undefined): string | undefined {
+  if (subscription?.modRevision !== position.modRevision) return undefined;
+  const { revision, name } = parseSubscription(subscription)?.progress ?? {};
+  return revision === decidePosition(position, subscription) + 1 && typeof name === 'string' ? name : undefined;
 }
 
 /** For calls on a subscription's key. Rethrows any error except a denial, or a refusal by a quota. */
@@ -73,6 +100,10 @@ export class SubscriberPosition {
   readonly #signal: AbortSignal;
   /** The mod revision of the position's key. */
   #written = 0;
+  #createRevision = 0;
+  /** The last processed message of the revision after `revision`. */
+  #lastName: string | undefined;
+  #isProgressRefused = false;
 
   constructor(client: Client, keys: SubscriberKeys, signal: AbortSignal) {
     this.#client = client;
@@ -99,6 +130,16 @@ export class SubscriberPosition {
     if (!(await this.#write(revision))) throw new SupersededError(supersededMessage);
   }
 
+  /** Records a message as processed, although others of its revision are not. */
+  async moveWithin(revision: number, name: string): Promise<void> {
+    if ((await this.#writeProgress(revision, name)) === false) throw new SupersededError(supersededMessage);
+  }
+
+  /** Returns the name up to which the messages of a revision after the position have been processed. */
+  findLastName(revision: number): string | undefined {
+    return revision === this.revision + 1 ? this.#lastName : undefined;
+  }
+
   /** Returns to the stored position, which is an earlier one after a restore. */
   async reload(): Promise<ResponseHeader | undefined> {
     const {
@@ -112,19 +153,40 @@ export class SubscriberPosition {
     // The endpoints may lead to a copy by now.
     const subscription = await this.#readSubscription();
     const revision = decidePosition(stored, subscription);
-    if (String(revision) === utf8Text(stored.value)) [this.revision, this.#written] = [revision, stored.modRevision];
-    else if (!(await this.#takeOver(stored, subscription, 0))) throw new SupersededError(supersededMessage);
+    if (String(revision) === utf8Text(stored.value)) {
+      [this.revision, this.#lastName] = [revision, decideLastName(stored, subscription)];
+      [this.#written, this.#createRevision] = [stored.modRevision, stored.createRevision];
+    } else if (!(await this.#takeOver(stored, subscription, 0))) throw new SupersededError(supersededMessage);
     return header;
   }
 
   /** @param start  the position if none is stored */
   async #takeOver(stored: KeyValue | undefined, subscription: KeyValue | undefined, start: number): Promise<boolean> {
     this.#written = stored?.modRevision ?? 0;
+    this.#createRevision = stored?.createRevision ?? 0;
+    const revision = stored === undefined ? start : decidePosition(stored, subscription);
+    const lastName = stored && decideLastName(stored, subscription);
+    const isResumed = lastName === undefined ? undefined : await this.#writeProgress(revision + 1, lastName);
+    if (isResumed !== undefined) return isResumed;
     // The position is corrected before the subscription's key vouches for it.
-    if (!(await this.#write(stored === undefined ? start : decidePosition(stored, subscription)))) return false;
+    if (!(await this.#write(revision))) return false;
+    this.#createRevision ||= this.#written;
     if (stored === undefined || findRecordedRevision(stored, subscription) !== stored.createRevision)
-      await this.#writeSubscription(stored?.createRevision ?? this.#written);
+      await this.#writeSubscription(this.#createRevision);
+    else if (parseSubscription(subscription)?.progress?.revision === revision + 1) {
+      // The superseded process may have recorded more progress after the subscription was read.
+      const name = decideLastName(stored, await this.#readSubscription());
+      if (name !== undefined) await this.moveWithin(revision + 1, name);
+    }
     return true;
+  }
+
+  /** Like `#write`, but returns undefined if the subscription's key cannot be written. */
+  async #writeProgress(revision: number, name: string): Promise<boolean | undefined> {
+    if (this.#isProgressRefused) return undefined;
+    const isWritten = await this.#write(revision - 1, { revision, name }).catch(ignoreRefusal);
+    this.#isProgressRefused = isWritten === undefined;
+    return isWritten;
   }
 
   async #readSubscription(): Promise<KeyValue | undefined> {
@@ -140,13 +202,18 @@ export class SubscriberPosition {
     await retryDuringOutage('subscribe', () => txn.commit().catch(ignoreRefusal), this.#signal);
   }
 
-  async #write(revision: number): Promise<boolean> {
+  async #write(revision: number, progress?: Subscription['progress']): Promise<boolean> {
     const [key, value] = [this.#keys.position, String(revision)];
+    const puts = [op.put(key, value)];
+    if (progress !== undefined)
+      puts.push(
+        op.put(this.#keys.subscription, JSON.stringify({ format: 1, createRevision: this.#createRevision, progress })),
+      );
     const send = async (again: boolean): Promise<number | undefined> => {
       const { succeeded, header, responses } = await this.#client
         .txn()
         .if(compare.modRevision(key, '=', this.#written))
-        .then(op.put(key, value))
+        .then(...puts)
         .else(op.get(key))
         .commit();
       if (succeeded) return responseRevision({ header });
@@ -155,7 +222,7 @@ export class SubscriberPosition {
       return again && now !== undefined && utf8Text(now.value) === value ? now.modRevision : undefined;
     };
     const written = await retryDuringOutage('subscribe', send, this.#signal);
-    if (written !== undefined) [this.revision, this.#written] = [revision, written];
+    if (written !== undefined) [this.revision, this.#written, this.#lastName] = [revision, written, progress?.name];
     return written !== undefined;
   }
 }

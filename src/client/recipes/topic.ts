@@ -3,7 +3,7 @@
  *
  *   news/messages/17…          a message; messages are ordered by revision
  *   news/positions/NAME        the revision up to which a subscriber has processed messages, in decimal
- *   news/subscriptions/NAME    shows whether that position was copied from another cluster; see `topic-position.ts`
+ *   news/subscriptions/NAME    detects a copied position, and holds progress within a revision; see `topic-position.ts`
  *
  * Each message is a separate key, so that compaction never removes an unread one. Messages stay until `trim` is called
  * or their `ttl` expires.
@@ -118,13 +118,15 @@ export class Topic {
       for await (const step of follower) {
         const isHistory = 'batch' in step;
         // The history also has the messages that were deleted before the subscriber started or resumed.
-        const isStored = async (kv: KeyValue | undefined): Promise<boolean> => {
-          if (kv === undefined || signal.aborted) return false;
+        const isStored = async (kv: KeyValue): Promise<boolean> => {
           if (!isHistory || kv.modRevision > position.readAt) return true;
           const read = (): Promise<RangeResponse> => readCurrentKey(this.#client, kv.key);
-          return (await retryDuringOutage('subscribe', read, signal)).kvs.length > 0;
+          // A message that was deleted and recreated is delivered at its new revision.
+          const { kvs } = await retryDuringOutage('subscribe', read, signal);
+          return kvs.some(({ createRevision }) => createRevision <= kv.modRevision);
         };
-        yield* deliver(isHistory ? step.batch.events.map(({ kv }) => kv) : step.state.kvs, isStored, position, signal);
+        const messages = isHistory ? step.batch.events.map(({ kv }) => kv) : step.state.kvs;
+        yield* deliver(messages, this.#messages, isStored, position, signal);
       }
     } catch (error) {
       if (!signal.aborted) throw error;
@@ -173,13 +175,10 @@ export class Topic {
     return count;
   }
 
-  async #kept(revision: number, signal: AbortSignal | undefined): Promise<RangeResponse> {
+  #kept(revision: number, signal: AbortSignal | undefined): Promise<RangeResponse> {
     const sort = { sortOrder: SortOrder.ASCEND, sortTarget: SortTarget.MOD };
     const range = { key: this.#messages, rangeEnd: prefixEnd(this.#messages), minModRevision: revision + 1, ...sort };
-    const found = await this.#client.call(rpc.KV.range, range, { signal });
-    // Copied messages can share a revision, and etcd's sort is not stable.
-    found.kvs.sort((a, b) => a.modRevision - b.modRevision || compareBytes(a.key, b.key));
-    return found;
+    return this.#client.call(rpc.KV.range, range, { signal });
   }
 
   #keysOf(subscriber: string): SubscriberKeys {
@@ -203,20 +202,32 @@ export class Topic {
 
 /**
  * Yields messages, and advances the subscriber's position after each one is processed. Restored or copied messages can
- * share a revision; the position then advances only after the last of them.
+ * share a revision. Those are sorted by name, since a compaction discards the order in which they were written.
  */
 async function* deliver(
-  kvs: readonly KeyValue[],
-  isStored: (kv: KeyValue | undefined) => Promise<boolean>,
+  messages: readonly KeyValue[],
+  prefix: Uint8Array,
+  isStored: (kv: KeyValue) => Promise<boolean>,
   position: SubscriberPosition,
   signal: AbortSignal,
 ): AsyncGenerator<Message, void, void> {
-  let isDue = await isStored(kvs[0]);
+  const kvs = messages.toSorted((a, b) => a.modRevision - b.modRevision || compareBytes(a.key, b.key));
+  const nameOf = ({ key }: KeyValue): string => bytesToLatin1(key.subarray(prefix.length));
+  const checkDue = async (kv: KeyValue | undefined): Promise<boolean> => {
+    if (kv === undefined || signal.aborted) return false;
+    const lastName = position.findLastName(kv.modRevision);
+    return (lastName === undefined || nameOf(kv) > lastName) && isStored(kv);
+  };
+  let isDue = await checkDue(kvs[0]);
   for (const [i, kv] of kvs.entries()) {
     if (signal.aborted) return;
     if (isDue) yield new Message(kv.value, kv.modRevision);
     const next = kvs[i + 1];
-    const moves: boolean = next === undefined || (isDue && next.modRevision !== kv.modRevision);
-    [isDue] = await Promise.all([isStored(next), moves && position.move(kv.modRevision)]);
+    const move = (): Promise<void> =>
+      next?.modRevision === kv.modRevision
+        ? position.moveWithin(kv.modRevision, nameOf(kv))
+        : position.move(kv.modRevision);
+    const moves: boolean = isDue || next === undefined;
+    [isDue] = await Promise.all([checkDue(next), moves && move()]);
   }
 }

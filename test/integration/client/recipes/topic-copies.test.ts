@@ -1,6 +1,6 @@
 // Tests which stored positions a Topic trusts: after a copy, beside earlier versions, and without permission for its other keys.
 import { readFileSync } from 'node:fs';
-import { expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type Client, connect, op, rpc, Topic, withLeasing } from '../../../../src/client/index.ts';
 import { startMember } from '../../../../src/server/embed.ts';
 import { memberForEach } from '../../../support/member-hooks.ts';
@@ -21,6 +21,13 @@ async function readAll(from: Client, last: string): Promise<string[]> {
     if (texts.push(text) && text === last) stop.abort();
   return texts;
 }
+
+/** Writes messages in one revision, as a copy does. */
+const publishTogether = (to: Client, ...names: string[]) =>
+  to
+    .txn()
+    .then(...names.map((name) => op.put(`t/messages/${name}`, name)))
+    .commit();
 
 async function startSite(flags = {}): Promise<Awaited<ReturnType<typeof startMember>>> {
   const member = await startMember({ listen: 'http://127.0.0.1:0', flags });
@@ -118,9 +125,71 @@ it('works for a user with permission for only the messages and positions', async
   onTestFinished(() => app.close());
   expect(await readAll(app, '1')).toEqual(['1']);
   expect(await readAll(app, '2')).toEqual(['2']);
-  expect(await new Topic(app, 't').trim()).toBe(2);
+  await publishTogether(app, 'a', 'b');
+  expect(await readAll(app, '3')).toEqual(['a', 'b', '3']);
+  expect(await new Topic(app, 't').trim()).toBe(5);
   await new Topic(app, 't').unsubscribe('s');
   expect(await app.list('t/positions/')).toEqual([]);
+});
+
+it('delivers a message once that was deleted and recreated', async () => {
+  await publishTogether(client, 'a', 'b');
+  await client.delete('t/', { prefix: true });
+  await publishTogether(client, 'a', 'b');
+  expect(await readAll(client, 'last')).toEqual(['a', 'b', 'last']);
+});
+
+describe('among messages that share a revision, a subscriber', () => {
+  /** Receives `count` messages. After a `break`, the last one is not acknowledged. */
+  async function read(count: number, end: 'abort' | 'break' = 'abort'): Promise<string> {
+    const [texts, stop] = [[] as string[], new AbortController()];
+    for await (const { text } of new Topic(client, 't').subscribe('s', { from: 'oldest', signal: stop.signal })) {
+      if (texts.push(text) < count) continue;
+      if (end === 'break') break;
+      stop.abort();
+    }
+    return texts.join('');
+  }
+
+  it('resumes after the last acknowledged one, also after a compaction', async () => {
+    const { header } = await publishTogether(client, ...'fbdcea');
+    expect([await read(2), await read(1, 'break'), await read(2, 'break')]).toEqual(['ab', 'c', 'cd']);
+    // Earlier versions read only the position.
+    expect(await client.getText('t/positions/s')).toBe(String(header.revision - 1));
+    expect(await new Topic(client, 't').trim()).toBe(0);
+    await client.compact((await client.put('x', '')).header.revision, { physical: true });
+    expect([await read(1), await read(2)]).toEqual(['d', 'ef']);
+    expect(await new Topic(client, 't').trim()).toBe(6);
+  });
+
+  it.each(['0', '1'])('starts again when %s is written to its position', async (position) => {
+    await publishTogether(client, ...'abcd');
+    await read(2);
+    await client.put('t/positions/s', position);
+    expect([await read(1), await read(1)]).toEqual(['a', 'b']);
+  });
+
+  it('resumes where a process stopped that has advanced during the takeover', async () => {
+    await publishTogether(client, ...'abcd');
+    const old = new Topic(client, 't').subscribe('s', { from: 'oldest' });
+    for (const _ of 'ab') await old.next();
+    const call = client.connection.call.bind(client.connection);
+    vi.spyOn(client.connection, 'call').mockImplementationOnce(async (...args) => {
+      const subscription = await call(...args);
+      await old.next();
+      return subscription;
+    });
+    expect(await read(1)).toBe('c');
+    await expect(old.next()).rejects.toMatchObject({ code: 'superseded' });
+  });
+
+  it('reads and writes the progress in format 1', async () => {
+    const sample = readFileSync(new URL('../../../data/topic-subscription-1-progress.json', import.meta.url), 'utf8');
+    await publishTogether(client, ...'abcd');
+    await client.txn().then(op.put('t/positions/s', '1'), op.put('t/subscriptions/s', sample)).commit();
+    expect(await read(1)).toBe('c');
+    expect(await client.getText('t/subscriptions/s')).toBe(sample.trim().replace('"b"', '"c"'));
+  });
 });
 
 it('trims 100 messages through withLeasing', async () => {
