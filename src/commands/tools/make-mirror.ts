@@ -222,13 +222,14 @@ const reportFailure = (error: Error): MirrorReport => ({
 async function changeRole(inv: CommandInvocation<MirrorFlags>, endpoint: string, target: Client): Promise<void> {
   const { addDestinationHint, reportCopies, setPromoted } = await import('./sync-mirror.ts');
   const promoted = inv.flags.bool('promote');
-  await setPromoted(target, promoted, inv.commandTimeoutMs).catch((error: unknown) =>
+  const resets = await setPromoted(target, promoted, inv.commandTimeoutMs).catch((error: unknown) =>
     Promise.reject(addDestinationHint(error, target)),
   );
   const text = promoted ? 'promoted: mirrors can no longer write to it' : 'demoted: mirrors may overwrite it';
   writeStdout(`${(await inv.printer()).format === 'json' ? JSON.stringify({ promoted }) : `${endpoint} is ${text}`}\n`);
-  if (promoted)
-    writeStderr(`${(await reportCopies(target, inv.commandTimeoutMs).catch(reportFailure)).items.join('\n')}\n`);
+  if (!promoted) return;
+  const { items } = await reportCopies(target, inv.commandTimeoutMs).catch(reportFailure);
+  writeStderr(`${[...items, ...resets].join('\n')}\n`);
 }
 
 function checkModeFlags({ flags }: CommandInvocation<MirrorFlags>): void {
@@ -341,7 +342,7 @@ export const makeMirrorCommand = defineCommand({
     'The destination may be a comma-separated list of endpoints; its user then also needs read permission. The mirror waits while either cluster is down.',
     'Without --sync, the copy is not a standby: it keeps keys that were deleted while the mirror was stopped or a member hung, and its copies of leased keys never expire. The keys of locks are skipped. The mirror exits with status 1 if the source is restored, or compacts changes that were not mirrored yet.',
     'With --sync, it also deletes keys that only the destination has, skips leased keys, and recovers from restores and compactions. It retries after errors, and exits only for a refusal: for example, if it would discard a value that a primary has acknowledged, and that the source is not known to have replaced. --dry-run shows what it would change.',
-    'To fail over, run it with --promote, which needs only the destination and the --dest-* flags, and reports how complete and how old the copy is.',
+    'To fail over, run it with --promote, which needs only the destination and the --dest-* flags, and reports how complete and how old the copy is. It also resets the copied positions of topic subscribers, so that they skip no message.',
   ],
   examples: [
     { command: 'make-mirror --sync --max-deletes=1000 10.0.0.9:2379', about: 'keep a standby' },

@@ -14,6 +14,7 @@ import { serveJobMetrics } from '../../ops/job-metrics-server.ts';
 import { rangeOfPrefix } from '../../ops/mirror/compare.ts';
 import { MarkerLeases } from '../../ops/mirror/marker.ts';
 import { planMirror, type PlanOptions } from '../../ops/mirror/plan.ts';
+import { promote } from '../../ops/mirror/promotion.ts';
 import { findMarker, type MirrorRecord, parseRecord, readMirrorKeys, recordKey } from '../../ops/mirror/record.ts';
 import { explainRefusal } from '../../ops/mirror/refusal.ts';
 import { SideError } from '../../ops/mirror/side.ts';
@@ -132,9 +133,21 @@ export async function runSyncMirror(
     .finally(closeMetrics);
 }
 
-export async function setPromoted(cluster: Client, isPromoted: boolean, timeoutMs: number): Promise<void> {
+/** Returns the lines that report what a promotion did to topics. */
+export async function setPromoted(cluster: Client, isPromoted: boolean, timeoutMs: number): Promise<string[]> {
+  if (!isPromoted) return demote(cluster, timeoutMs).then(() => []);
+  const { resetCount, failure } = await promote(cluster, { timeoutMs });
+  const lines =
+    resetCount > 0 ? [`topic positions reset: ${resetCount}; their subscribers receive all stored messages again`] : [];
+  if (failure !== undefined)
+    lines.push(
+      `Warning: the positions of topics may not have been reset (${failure.message}), so subscribers could skip messages. If the copy has topics, repeat this command before you start their programs, as a user who may read and write "tsetcd-mirror/" and the mirrored prefixes`,
+    );
+  return lines;
+}
+
+async function demote(cluster: Client, timeoutMs: number): Promise<void> {
   const key = promotedKey;
-  if (isPromoted) return void (await cluster.call(KV.put, { key }, { timeoutMs }));
   const demotion = {
     compare: [{ key, target: Target.VERSION, version: 0 }],
     failure: [{ requestDeleteRange: { key } }, { requestPut: { key: demotedKey } }],

@@ -9,6 +9,7 @@ import { findPairing, type Pairing, type PairingOptions } from './pairing.ts';
 import type { MirrorKeys } from './record.ts';
 import { decideRefusal, type Effect, losesMost, type MirrorRefusal } from './refusal.ts';
 import type { MirrorSide, SideError } from './side.ts';
+import { detectResetPositions } from './topic-positions.ts';
 
 /** The keys that a report names: as examples, and as writes that never reached the source. */
 const examplesMax = 5;
@@ -31,6 +32,8 @@ export interface MirrorPlan {
   readonly effect: Effect;
   readonly details: readonly string[];
   readPairs(): AsyncIterable<KeyPair>;
+  /** Whether the destination's key is a topic position that a promotion has reset. */
+  readonly isReset: (pair: KeyPair) => boolean;
 }
 
 /** @throws SideError; OperationError for an invalid record */
@@ -41,7 +44,11 @@ export async function planMirror(
 ): Promise<MirrorPlan> {
   const { source, destination, deletesMax, force: isForced } = options;
   const header = await readHeader(source, call);
-  const pairing = await findPairing(options, header, target, call);
+  const found = await findPairing(options, header, target, call);
+  const isReset = await detectResetPositions(destination, target, call);
+  const pairing: Pairing = found.isUnmirrored
+    ? { ...found, isUnmirrored: (pair) => !isReset(pair) && found.isUnmirrored?.(pair) === true }
+    : found;
   const readCopy = (): AsyncGenerator<KeyValue, undefined> =>
     readSide(destination, target.header, destination.prefix, call);
   const readPairs = (revision = header.revision, copies = readCopy()): AsyncIterable<KeyPair> =>
@@ -100,7 +107,7 @@ export async function planMirror(
     );
   if (refusal === 'mirrorSourceReset' && pairing.isSourceRecordDenied)
     details.push('if you have failed back to the source, let its user read "tsetcd-mirror/", which has the proof');
-  return { header, refusal, copyOf, effect, details, readPairs };
+  return { header, refusal, copyOf, effect, details, readPairs, isReset };
 }
 
 const describeSide = ({ client, prefix }: MirrorSide, { revision }: ResponseHeader, keys: number): string =>

@@ -149,7 +149,7 @@ export class SyncMirror {
     // A fail-back replaces what clients wrote to the former primary, and `--force` has its own message.
     const isStandby = !this.#isForced && (plan.copyOf === 'source' || plan.copyOf === 'nothing');
     const isForeign = isStandby ? detectForeignChanges(stored, this.#writer, target.header.revision) : () => false;
-    this.#undone.begin(isForeign, target.header.revision, stored !== undefined);
+    this.#undone.begin((pair) => isForeign(pair) && !plan.isReset(pair), target.header.revision, stored !== undefined);
     const revision = Math.min(previous?.revision ?? 0, header.revision);
     const writer = new DestinationWriter({
       destination,

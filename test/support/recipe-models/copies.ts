@@ -17,6 +17,8 @@ export interface Stay {
   readonly signal: AbortSignal;
   /** Whether the recipe must now deliver everything that is outstanding. */
   readonly isLast: boolean;
+  /** Whether the keys came from an import, after which the manual has the user reset the positions of topics. */
+  readonly isImported: boolean;
   /** Returns a seeded number below `limit`. */
   pick(limit: number): number;
 }
@@ -65,41 +67,45 @@ const noItemIsLost =
     };
   };
 
-/** Messages may be repeated, but only by a subscriber's first start on a cluster. */
+/** Messages may be repeated, but only once for each cluster. The subscriber `lagging` stops after a few messages. */
 const noMessageIsSkipped: CopyModel = (name) => {
-  /** For each subscriber, the number of processed messages, and the create revision of its position. */
-  const subscribers = ['a', 'b'].map((id) => ({ id, processed: 0, createRevision: 0 }));
+  /** The number of messages ever processed, the last one on this cluster, and the create revision of the position. */
+  const subscribers = ['eager', 'lagging'].map((id) => ({ id, processed: 0, last: undefined, createRevision: 0 }));
   let published = 0;
 
-  async function read({ lib, client, signal }: Stay, own, upTo: number, mayRepeat: boolean): Promise<void> {
+  async function read({ lib, client, signal }: Stay, own, upTo: number, countMax: number): Promise<void> {
     const stop = new AbortController();
     const options = { from: 'oldest', signal: AbortSignal.any([signal, stop.signal]) } as const;
+    let count = 0;
     for await (const { text } of new lib.Topic(client, name).subscribe(own.id, options)) {
       expect(Number(text), `the next message of ${own.id}`).toBeLessThanOrEqual(own.processed);
-      if (!mayRepeat) expect(Number(text), `the next message of ${own.id} after a restart`).toBe(own.processed);
-      own.processed = Math.max(own.processed, Number(text) + 1);
-      if (own.processed >= upTo) stop.abort();
+      if (own.last !== undefined) expect(Number(text), `the next message of ${own.id} on a cluster`).toBe(own.last + 1);
+      own.last = Number(text);
+      own.processed = Math.max(own.processed, own.last + 1);
+      if (own.last + 1 >= upTo || ++count >= countMax) stop.abort();
     }
-    expect(own.processed, `the messages that ${own.id} has received`).toBeGreaterThanOrEqual(upTo);
+    expect(stop.signal.aborted, `${own.id} has received its messages`).toBe(true);
   }
 
   return async (stay) => {
-    const { lib, client, isLast, pick } = stay;
+    const { lib, client, isLast, isImported, pick } = stay;
     const topic = new lib.Topic(client, name);
     const publish = async (count: number): Promise<void> => {
       for (let i = 0; i < count; i++) await topic.publish(String(published++));
     };
     for (const own of subscribers) {
+      own.last = undefined;
       const key = `${name}/positions/${own.id}`;
-      // The documented limit: a copy is not detected if it gives the position its former create revision.
-      if ((await client.getOne(key))?.createRevision === own.createRevision) await client.put(key, '0');
+      // The reset is needed only if the import has given the position its former create revision.
+      if (isImported && (await client.getOne(key))?.createRevision === own.createRevision) await client.put(key, '0');
     }
     if (pick(2) === 0) await topic.trim();
-    for (const mayRepeat of [true, false]) {
+    for (let round = 0; round < 3; round++) {
       await publish(1 + pick(4));
       const upTo = published;
       if (!isLast) await publish(pick(3) * 3);
-      for (const own of subscribers) await read(stay, own, upTo, mayRepeat);
+      for (const own of subscribers)
+        await read(stay, own, upTo, own.id === 'eager' || (isLast && round === 2) ? Infinity : 1 + pick(3));
       if (pick(2) === 0) await topic.trim();
     }
     for (const own of subscribers)

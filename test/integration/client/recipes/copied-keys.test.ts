@@ -1,7 +1,8 @@
 // Runs every recipe over each layer, copies its keys to another cluster and back, and restarts it after each copy.
+// The standby may begin as a snapshot, and the primary may be rebuilt before the fail-back.
 // TSETCD_FULL=1 runs 200 seeds, 20 of them against etcd. With TSETCD_PROGRAM, the library is taken from that program's checkout.
 // @module-tag long
-import { realpathSync } from 'node:fs';
+import { mkdtempSync, realpathSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { build } from 'esbuild';
@@ -33,14 +34,28 @@ beforeAll(async () => {
   lib = createRequire(import.meta.url)(outfile);
 });
 
-async function startSite(server: string): Promise<Client> {
+/** Restores a snapshot of `original`, and returns the options that start a member from it. */
+async function restoreSnapshot(original: Client): Promise<Record<string, string>> {
+  const home = mkdtempSync(join(dir, 'standby-'));
+  const [file, dataDir] = [join(home, 'snapshot.db'), join(home, 'data')];
+  await run(original, 'snapshot', 'save', file);
+  const { code, stderr } = await startCli(['snapshot', 'restore', file, `--data-dir=${dataDir}`]).done;
+  expect(code, stderr).toBe(0);
+  return { dataDir };
+}
+
+/** A site that begins as a snapshot of `original` runs tsetcd. */
+async function startSite(server: string, original?: Client): Promise<Client> {
   let endpoints: string;
-  if (server === 'etcd') {
+  if (server === 'etcd' && original === undefined) {
     const cluster = await ProcessCluster.start({ kinds: ['etcd'], args: ['--unsafe-no-fsync'] });
     onTestFinished(() => cluster.remove());
     endpoints = cluster.member(0).endpoint;
   } else {
-    const member = await startMember({ listen: 'http://127.0.0.1:0' });
+    const member = await startMember({
+      listen: 'http://127.0.0.1:0',
+      ...(original && (await restoreSnapshot(original))),
+    });
     onTestFinished(() => member.close());
     endpoints = member.endpoints.join();
   }
@@ -97,19 +112,22 @@ const routes = {
 /** How far the destination's revision is from the source's when the keys are copied. */
 const offsets = { lower: () => -300, similar: (pick) => -pick(40), higher: () => 300 };
 
+const origins = ['a standby from a snapshot', 'a rebuilt primary', 'two lasting clusters'];
+
 const combinations = Object.keys(routes).length * Object.keys(offsets).length;
 const cases = Array.from({ length: isFull ? 200 : combinations + 1 }, (_, seed) => ({
   seed,
   server: isFull && seed >= 180 && referenceProgram('etcd') ? 'etcd' : 'tsetcd',
   route: Object.keys(routes)[seed % 3],
   offset: Object.keys(offsets)[Math.floor(seed / 3) % 3],
+  origin: origins[(seed + Math.floor(seed / 3) + Math.floor(seed / 9)) % 3],
   layer: Object.keys(wrappers)[seed % 5],
 }));
 
 it.each(cases)(
-  'the recipes survive $route to a $offset revision, over the layer $layer (seed $seed, $server)',
+  'the recipes survive $route to a $offset revision, with $origin, over the layer $layer (seed $seed, $server)',
   { timeout: 180_000 },
-  async ({ seed, server, route, offset, layer }) => {
+  async ({ seed, server, route, offset, origin, layer }) => {
     const sites = await Promise.all([startSite(server), startSite(server)]);
     const createPick = (salt: number) => {
       const next = random(1000 * seed + salt);
@@ -121,6 +139,8 @@ it.each(cases)(
       pick: createPick(i + 1),
     }));
 
+    const isImported = route === 'export and import';
+
     async function stay(site: Client, isLast: boolean): Promise<void> {
       // The leases of crashed processes expire, and so do those that an import has granted.
       for (const lease of new Set((await site.list('')).map((kv) => kv.lease)))
@@ -129,7 +149,15 @@ it.each(cases)(
       const signal = AbortSignal.timeout(stayMs);
       const results = await Promise.allSettled(
         models.map(async (model) =>
-          model.stay({ lib, client, session: await lib.Session.create(client), signal, isLast, pick: model.pick }),
+          model.stay({
+            lib,
+            client,
+            session: await lib.Session.create(client),
+            signal,
+            isLast,
+            isImported,
+            pick: model.pick,
+          }),
         ),
       );
       client.close();
@@ -138,7 +166,13 @@ it.each(cases)(
 
     const pick = createPick(0);
     await advance(sites[0], 400);
-    for (const [from, to] of [sites, sites.toReversed()]) {
+    if (origin === 'a standby from a snapshot') {
+      await stay(sites[0], false);
+      sites[1] = await startSite(server, sites[0]);
+    }
+    for (const target of [1, 0]) {
+      if (target === 0 && origin === 'a rebuilt primary') sites[0] = await startSite(server);
+      const [from, to] = [sites[1 - target], sites[target]];
       const align = async (): Promise<void> => {
         const wanted = offsets[offset](pick);
         await advance(to, (await readRevision(from)) + wanted);
