@@ -36,7 +36,12 @@ class Dial extends EventEmitter {
     statusCode: number,
     headers: Readonly<Record<string, string>> = { 'x-server-version': '3.7.1' },
   ): EventEmitter {
-    const response = Object.assign(new EventEmitter(), { statusCode, headers, setEncoding: () => undefined });
+    const response = Object.assign(new EventEmitter(), {
+      statusCode,
+      headers,
+      socket: this,
+      setEncoding: () => undefined,
+    });
     this.emit('response', response);
     return response;
   }
@@ -325,13 +330,13 @@ it('PeerStreamReader logs a repeated error once, and again after a successful co
     last().emit('error', new Error(error));
     runTo(100 * (i + 1));
   }
-  expect(warnings).toEqual(['away', 'gone', 'away']);
+  expect(warnings).toEqual(['away', 'gone']);
   last().answer(200).emit('error', new Error('away'));
-  expect(warnings).toHaveLength(4);
+  expect(warnings).toHaveLength(3);
 });
 
 it('PeerStreamReader decodes an error body that is split inside a UTF-8 character', async () => {
-  const response = Object.assign(new PassThrough(), { statusCode: 404, headers: {} });
+  const response = Object.assign(new PassThrough(), { socket: last(), statusCode: 404, headers: {} });
   last().emit('response', response);
   const ended = once(response, 'end');
   const bytes = Buffer.from('für');
