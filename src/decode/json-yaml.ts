@@ -17,10 +17,12 @@ function parseStringToken(token: string): string {
   return token.includes('\\') ? (JSON.parse(token) as string) : token.slice(1, -1);
 }
 
-/** YAML 1.1 reads an exponent only after a point, and with a sign. */
+/** YAML 1.1 reads an exponent only after a point, and with a sign. A number that no float can hold is copied. */
 function formatLiteral(token: string): string {
   const [, digits, fraction = '.0', sign, exponent] = /^(-?\d+)(\.\d+)?e([-+]?)(\d+)$/i.exec(token) ?? [];
-  return digits === undefined ? token : `${digits}${fraction}e${sign || '+'}${exponent}`;
+  return digits === undefined || !Number.isFinite(Number(token))
+    ? token
+    : `${digits}${fraction}e${sign || '+'}${exponent}`;
 }
 
 function formatScalar(token: string, indent: string, isQuoted: QuoteRule | undefined): string {

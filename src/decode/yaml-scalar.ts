@@ -9,19 +9,19 @@ const nullOrBoolean =
 const yaml11Types = [
   /^(?:[-+]?\.(?:inf|Inf|INF)|\.(?:nan|NaN|NAN))$/,
   /^[-+]?0(?:b[01_]+|x[\da-fA-F_]+)$/,
-  /^\.\d[\d_]*(?:[eE][-+]?\d[\d_]*)?$/,
+  /^\.(?:\d[\d_]*(?:[eE][-+]\d+)?|\d(?:_?\d)*[eE][-+]?\d(?:_?\d)*)$/,
   /^[-+]?(?:[1-9][\d_]*(?::[0-5]?\d)+|\d[\d_]*(?::[0-5]?\d)+\.[\d_]*)$/,
   /^\d{4}-\d\d-\d\d$/,
   /^\d{4}-\d\d?-\d\d?(?:[Tt]|[ \t]+)\d\d?:\d\d:\d\d(?:\.\d*)?(?:[ \t]*(?:Z|[-+]\d\d?(?::\d\d)?))?$/,
   /^(?:<<|=)$/,
 ];
-/** What Go reads as a number, once it has removed all underscores. This includes the numbers of YAML 1.2. */
+/** What Go reads as a number, after a digit or sign, once it has removed all underscores. This includes YAML 1.2's. */
 const goNumber = /^(?:[-+]?(?:(?:\d+(?:\.\d*)?|\.\d+)(?:e[-+]?\d+)?|0x[\da-f]+|0o[0-7]+|0b[01]+)|0b[-+][01]+)$/i;
 
 /** Whether some parser reads this text, without quotes, as another type than a string. */
 export function hasImplicitType(text: string): boolean {
   if (!/^[-+.\d<=]/.test(text)) return nullOrBoolean.test(text);
-  if (!text.startsWith('._') && goNumber.test(text.replaceAll('_', ''))) return true;
+  if (!text.startsWith('.') && goNumber.test(text.replaceAll('_', ''))) return true;
   return yaml11Types.some((type) => type.test(text));
 }
 

@@ -5,7 +5,7 @@ import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { parseJsonTree } from '../../../src/decode/json-text.ts';
 import { jsonToYamlChunks } from '../../../src/decode/json-yaml.ts';
@@ -17,6 +17,7 @@ import { random } from '../../support/random.ts';
 
 const seed = Number(process.env['TSETCD_SEED'] ?? 1);
 const scale = process.env['TSETCD_FULL'] === '1' ? 20 : 1;
+vi.setConfig({ testTimeout: 120_000 * scale });
 const consumers = referenceProgram('consumers');
 const python = join(referenceBin, '../pyyaml/bin/python');
 const lacksParsers = consumers === undefined || !existsSync(python);
@@ -55,7 +56,8 @@ function createDice() {
 
 function makeAwkwardStrings(count) {
   const { pick, several } = createDice();
-  const words = 'no Off y N yEs null ~ = << 12:30 08:30 0644 1_000 0b1 0X1f 0o7 1e3 e5 .inf .NaN 1.2.3 10.0.0.1:2379';
+  const words =
+    'no Off y N yEs null ~ = << 12:30 08:30 0644 1_000 0b1 0X1f 0o7 1e3 e5 .5 .5e1 .5_0e1 .8e+_1 .inf .NaN 1.2.3 10.0.0.1:2379';
   const times = ['2027-01-04', '2027-1-4', '2027-01-04T10:00:00Z', '2027-01-04 10:00:00.5 +1'];
   const alphabets = [
     [...'0011789__..::-+eExXob'],

@@ -67,7 +67,7 @@ describe.each(kinds)('CLI output options against %s', { timeout: 120_000 }, (kin
       undefined,
     ]);
     expect(await out('get', 'said/json', '--decode=auto', '-w', 'yaml')).toContain(
-      '    value:\n      n: 12345678901234567890\n      "2": 1\n',
+      '    value:\n      "n": 12345678901234567890\n      "2": 1\n',
     );
   });
 

@@ -20,7 +20,7 @@ describe('JSON to YAML conversion', () => {
   });
 
   it('preserves every digit of numbers', () => {
-    const json = '[12345678901234567890,1.0e+400,0.12345678901234567890123,-0,1.0,1.5e-7]';
+    const json = '[12345678901234567890,1e400,0.12345678901234567890123,-0,1.0,1.5e-7]';
     expect(yamlOf(json)).toBe(json.slice(1, -1).replaceAll(/(^|,)/g, '\n- ').slice(1) + '\n');
   });
 
