@@ -175,5 +175,5 @@ it('the built program decodes a Kubernetes object with the schema in dist/lib', 
   await member.client.put('k', 'k8s\0\n\x0f\n\x02v1\x12\x09ConfigMap\x12\x05\n\x03\n\x01n');
   const args = ['get', 'k', '--decode=auto', `--endpoints=${member.endpoints.join()}`];
   const { stdout } = await runProcess(process.execPath, [join(repoRoot, 'bin/tsetcd'), ...args]);
-  expect(stdout).toContain('metadata:\n  name: n\n');
+  expect(stdout).toContain('metadata:\n  name: "n"\n');
 });
