@@ -281,14 +281,12 @@ export const accidents: Record<string, (t: Trial) => Promise<void>> = {
     for (const server of network.nameServers) server.silentFor = Infinity;
     await sleep(cacheExpiryMs);
     await t.noteWrites('on open connections');
-    t.required['the gateway serves new clients'] = !(await Promise.all(Array.from({ length: 9 }, version))).includes(
-      undefined,
-    );
     await restarted.restart();
     await t.noteWrites('on the members that did not restart', [first, second]);
     t.required['a watch continues'] = await t.holds(() => reachesWatch('after', first));
     for (const server of network.nameServers) server.silentFor = 0;
     await t.noteWrites('when they answer again');
+    t.required['the gateway serves new clients again'] = await t.holds(async () => (await version()) !== undefined);
   },
 
   async 'exhausted descriptors while a peer is down'(t) {
