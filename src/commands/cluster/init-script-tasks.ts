@@ -5,6 +5,7 @@
 import { isatty } from 'node:tty';
 import { OperationError } from '../../base/operation-error.ts';
 import { quote } from '../../base/text/quote.ts';
+import { quoteShellWord } from '../../base/text/shell-word.ts';
 import { processClock } from '../../host/process-clock.ts';
 import type { DirectoryMember } from '../../ops/init/membership-plan.ts';
 import { protectedContextForFlags } from '../cli/connection/contexts.ts';
@@ -27,8 +28,14 @@ export async function runScriptTask(inv: CommandInvocation, task: string, dir: s
         return writeStdout(`${directory.readEndpoints(dir, inv.args)}\n`);
       case 'record-members':
         return printWarnings(directory.recordMembers(dir, inv.args));
+      // For the script of 0.8.0, which would then wait in vain for a member that was not added.
       case 'add-members':
-        return void (await addMembers(inv, directory.readDirectoryMembers(dir)));
+        if ((await addMembers(inv, directory.readDirectoryMembers(dir))).length === 0) return;
+        throw new OperationError(
+          'failed',
+          `this setup.sh cannot leave a directory out. Update it, and run it again: tsetcd cluster init --update-scripts --dir=${quoteShellWord(dir)}`,
+          { reason: 'scriptOutdated' },
+        );
       // Prints the members that have a directory, but are not in the cluster.
       case 'add-named-members':
         return printLines(await addMembers(inv, directory.readDirectoryMembers(dir)));

@@ -65,16 +65,8 @@ export async function addMembers(
     if (!logged.has(line)) log(line);
     logged.add(line);
   };
-  /** A member whose new peer URL could not be checked. */
-  let unchecked: string | undefined;
   const attempt = async (change: MembershipChange, endpoint: string): Promise<string | undefined> => {
     const action = describeChange(change);
-    if (change.kind === 'update' && unchecked !== undefined)
-      throw new OperationError(
-        'failed',
-        `did not ${action}: the members do not report whether they reach ${unchecked} at its new peer URL. Restart another member, check the cluster with tsetcd doctor, and run this script again`,
-        { reason: 'peerUrlUnchecked' },
-      );
     if (!confirmed.has(action)) await confirm(action);
     confirmed.add(action);
     const obstacle = await applyChange(change, endpoint, options);
@@ -84,7 +76,10 @@ export async function addMembers(
       m.ID === change.id && areSameMemberUrls(m.peerURLs, change.member.peerUrls);
     if (obstacle !== undefined && (await listMembersAt(endpoint, options))?.some(isListed) !== true) return obstacle;
     const isReached = await waitUntilReached(change, wanted, options);
-    if (isReached === undefined) unchecked = change.member.name;
+    if (isReached === undefined)
+      log(
+        `Warning: the members do not report whether they reach ${change.member.name} at its new peer URL; look for connection errors in their logs before you restart one`,
+      );
     if (isReached === false) throw await restoreFormerUrls(change, endpoint, options);
     return undefined;
   };
