@@ -78,7 +78,9 @@ export class LeaseOwnerCheck {
 
 async function readAuthFacts(caller: RpcCaller): Promise<AuthFacts> {
   const status = await caller.call(Auth.authStatus, {}).catch((error: unknown) => {
-    if (error instanceof RpcError && error.code === Code.Unimplemented) return undefined;
+    // etcd 3.4 lacks this call. Commands wrap its error.
+    const refusal = error instanceof RpcError ? error : (error as Error).cause;
+    if (refusal instanceof RpcError && refusal.code === Code.Unimplemented) return undefined;
     throw error;
   });
   if (status?.enabled === false) return { users: [], isCertain: true };
