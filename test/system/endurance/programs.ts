@@ -81,7 +81,8 @@ export const programs: Readonly<Record<string, Program>> = {
       ...flags.filter((flag) => /^--(cacert|cert|key)=/.test(flag)),
     ],
     isReady: prints('started gRPC proxy'),
-    ratesMax: { dials: 30 },
+    // Without a leader, it repeats each visitor's call until that visitor leaves.
+    ratesMax: { dials: 30, calls: 10 * visitorCount },
     visit: ({ listen }) => visit(listen.proxy),
   },
   gateway: {
