@@ -46,9 +46,8 @@ export function resolveTemplateMarks(tree: JsonTree): JsonTree {
   const guessed = fields.get(templateMarks.guessedYaml);
   if (Array.isArray(guessed)) {
     const [text, content] = guessed as [string, JsonTree];
-    // A document that is a single scalar has no fields, so it counts as text.
-    if (typeof content !== 'object' || content === null) return text;
-    storedTexts.set(content, text);
+    // An empty document or a single scalar stays its value, since conditions and comparisons depend on that.
+    if (typeof content === 'object' && content !== null) storedTexts.set(content, text);
     return content;
   }
   for (const [name, item] of fields) {

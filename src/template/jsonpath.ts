@@ -237,7 +237,7 @@ class Evaluation {
     for (const node of nodes) {
       if (typeof node === 'string') out += node;
       else if ('range' in node)
-        for (const item of this.valuesOf(node.range, current)) out += this.text(node.body, item);
+        for (const item of this.valuesOf(node.range, current, orMissing)) out += this.text(node.body, item);
       else out += this.valuesOf(node, current).map(formatJsonTree).join(' ');
     }
     return out;
