@@ -3,7 +3,7 @@
  * breaks, each watch is opened again after the last event it delivered, so that no event is missed
  * or repeated.
  */
-import { Watch as WatchRpc } from '../api/gen/methods.ts';
+import { KV, Watch as WatchRpc } from '../api/gen/methods.ts';
 import type { WatchCreateRequest, WatchRequest, WatchResponse } from '../api/gen/etcdserverpb.ts';
 import type { MessageInit } from '../api/proto-io.ts';
 import { Queue } from '../base/queue.ts';
@@ -38,6 +38,8 @@ import { callListener } from './call-listener.ts';
  */
 const resumeMs = 25;
 const resumeMsMax = 1000;
+/** The timeout of a read that tests whether a revision is compacted, ms. */
+const compactionCheckMs = 5000;
 
 /**
  * Maximum number of watches awaiting the server's confirmation; further create requests are held back. The limit exists
@@ -503,7 +505,8 @@ export class WatchClient {
         // The member confirmed the watch too late: it is already past a revision that the watch must deliver (see
         // `startNoLaterThan`). Reopen the watch from that revision.
         this.#stream?.send({ cancelRequest: { watchId: m.watchId } });
-        this.#create(watcher);
+        if (watcher.nextRevision < watcher.firstRequiredRevision) void this.#createUncompacted(watcher);
+        else this.#create(watcher);
         return;
       }
     }
@@ -516,6 +519,31 @@ export class WatchClient {
       this.#scheduleCheck(0);
     watcher.observe(isEcho ? { ...m.header, revision: 0 } : m.header);
     watcher.confirm(m);
+  }
+
+  /**
+   * Reopens a watch at the first of its optional revisions that is not compacted. It asks by reads, because behind etcd's
+   * proxy, a watch at a compacted revision also ends or silences other clients' watches of that range.
+   */
+  async #createUncompacted(watcher: Watcher): Promise<void> {
+    const stream = this.#stream;
+    let [low, high] = [watcher.nextRevision, watcher.firstRequiredRevision];
+    for (let start = low; low < high; start = Math.floor((low + high) / 2)) {
+      const request = { key: watcher.request.key, revision: start - 1, countOnly: true };
+      const isCompacted = await this.#connection
+        .call(KV.range, request, { ...this.#options, timeoutMs: compactionCheckMs })
+        .then(
+          () => false,
+          (error: unknown) => error instanceof RpcError && etcdErrorName(error.status) === 'compacted',
+        );
+      if (isCompacted) low = start + 1;
+      else high = start;
+    }
+    // A new stream has reopened the watch already.
+    if (this.#stream !== stream) return;
+    watcher.nextRevision = low;
+    this.#create(watcher);
+    this.#dropUnused();
   }
 
   /**

@@ -97,8 +97,8 @@ export class Watcher implements AsyncIterable<WatchBatch> {
   #latestStartRevision = Infinity;
   /** The same from serializable reads, whose revision may be long past. */
   #tentativeStartRevision = Infinity;
-  /** The watch may skip compacted revisions below this one, since only a serializable read has asked for them. */
-  #firstRequiredRevision = 0;
+  /** The watch may skip compacted revisions below this one, since only a serializable read has asked for them. @internal */
+  firstRequiredRevision = 0;
   readonly #hub: WatcherOwner;
   readonly #queue: WatchBatch[] = [];
   #queuedBytes = 0;
@@ -200,16 +200,16 @@ export class Watcher implements AsyncIterable<WatchBatch> {
    * @internal
    */
   firstWantedRevision(confirmedAt: number): number {
-    this.#firstRequiredRevision = Math.min(confirmedAt + 1, this.#latestStartRevision);
+    this.firstRequiredRevision = Math.min(confirmedAt + 1, this.#latestStartRevision);
     // A revision that the store has not reached may be from before a restore.
     const past = this.revisionBefore <= confirmedAt ? this.revisionBefore : 0;
-    return Math.min(this.#firstRequiredRevision, Math.max(this.#tentativeStartRevision, past + 1));
+    return Math.min(this.firstRequiredRevision, Math.max(this.#tentativeStartRevision, past + 1));
   }
 
   /** Moves the watch past a compaction, and returns true, if it requires none of the compacted revisions. @internal */
   skipCompacted(compactRevision: number): boolean {
-    if (compactRevision <= this.nextRevision || compactRevision > this.#firstRequiredRevision) return false;
-    this.nextRevision = Math.min(compactRevision + 1, this.#firstRequiredRevision);
+    if (compactRevision <= this.nextRevision || compactRevision > this.firstRequiredRevision) return false;
+    this.nextRevision = Math.min(compactRevision + 1, this.firstRequiredRevision);
     return true;
   }
 

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { build } from 'esbuild';
 import { describe, expect, it, vi } from 'vitest';
 import * as lib from '../../../../src/client/index.ts';
+import { Watcher } from '../../../../src/client/watcher.ts';
 import { memberForEach } from '../../../support/member-hooks.ts';
 import { scratch } from '../../../support/scratch.ts';
 import { nextTurn, until } from '../../../support/wait.mjs';
@@ -114,8 +115,12 @@ describe('a new watch', () => {
     const { header } = await putAsOtherClient('commands/old');
     await client.connection.call(lib.rpc.KV.compact, { revision: header.revision, physical: true });
     vi.spyOn(client.connection, 'call').mockResolvedValueOnce(outdated);
+    const skipCompacted = vi.spyOn(Watcher.prototype, 'skipCompacted');
     const read = () => client.get('settings', { serializable: true }).then(() => putAsOtherClient('commands/between'));
     expect(await watchAround(client, read)).toBe('commands/between');
+    // Behind etcd's proxy, a request for the compacted revision would end other clients' watches.
+    expect(skipCompacted).not.toHaveBeenCalled();
+    skipCompacted.mockRestore();
   });
 
   it('misses no change after an uncached read', async () => {
