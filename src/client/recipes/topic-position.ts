@@ -10,8 +10,8 @@
  * That key is optional: versions up to 0.7.0 neither write nor delete it, and a user may lack permission for it. A copy
  * can also get the recorded create revision, so `make-mirror --promote` resets the positions (`ops/mirror/promotion.ts`).
  *
- * Copied messages can share a revision. They are delivered by name, the position stays just below their revision, and the
- * subscription names the last one that was processed, in Latin-1:
+ * Copied messages can share a revision. The position then stays just below it, and the subscription has the name up to
+ * which all of them were processed, in Latin-1:
  *
  *   news/positions/NAME        41
  *   news/subscriptions/NAME    {"format":1,"createRevision":17,"progress":{"revision":42,"name":"17…"}}

@@ -175,10 +175,13 @@ export class Topic {
     return count;
   }
 
-  #kept(revision: number, signal: AbortSignal | undefined): Promise<RangeResponse> {
+  async #kept(revision: number, signal: AbortSignal | undefined): Promise<RangeResponse> {
     const sort = { sortOrder: SortOrder.ASCEND, sortTarget: SortTarget.MOD };
     const range = { key: this.#messages, rangeEnd: prefixEnd(this.#messages), minModRevision: revision + 1, ...sort };
-    return this.#client.call(rpc.KV.range, range, { signal });
+    const found = await this.#client.call(rpc.KV.range, range, { signal });
+    // Copied messages can share a revision, and etcd's sort is not stable.
+    found.kvs.sort((a, b) => a.modRevision - b.modRevision || compareBytes(a.key, b.key));
+    return found;
   }
 
   #keysOf(subscriber: string): SubscriberKeys {
@@ -202,16 +205,17 @@ export class Topic {
 
 /**
  * Yields messages, and advances the subscriber's position after each one is processed. Restored or copied messages can
- * share a revision. Those are sorted by name, since a compaction discards the order in which they were written.
+ * share a revision. Progress among those is recorded by name, since a compaction discards the order in which they were
+ * written.
  */
 async function* deliver(
-  messages: readonly KeyValue[],
+  kvs: readonly KeyValue[],
   prefix: Uint8Array,
   isStored: (kv: KeyValue) => Promise<boolean>,
   position: SubscriberPosition,
   signal: AbortSignal,
 ): AsyncGenerator<Message, void, void> {
-  const kvs = messages.toSorted((a, b) => a.modRevision - b.modRevision || compareBytes(a.key, b.key));
+  const outOfOrder = findOutOfOrder(kvs);
   const nameOf = ({ key }: KeyValue): string => bytesToLatin1(key.subarray(prefix.length));
   const checkDue = async (kv: KeyValue | undefined): Promise<boolean> => {
     if (kv === undefined || signal.aborted) return false;
@@ -227,7 +231,17 @@ async function* deliver(
       next?.modRevision === kv.modRevision
         ? position.moveWithin(kv.modRevision, nameOf(kv))
         : position.move(kv.modRevision);
-    const moves: boolean = isDue || next === undefined;
+    const moves: boolean = (isDue && !outOfOrder.has(kv)) || next === undefined;
     [isDue] = await Promise.all([checkDue(next), moves && move()]);
   }
+}
+
+/** The messages that are followed by a lower name in their revision. Recording such a name would skip that one. */
+function findOutOfOrder(kvs: readonly KeyValue[]): Set<KeyValue> {
+  const found = new Set<KeyValue>();
+  let lowest: KeyValue | undefined;
+  for (const kv of kvs.toReversed())
+    if (lowest?.modRevision === kv.modRevision && compareBytes(lowest.key, kv.key) < 0) found.add(kv);
+    else lowest = kv;
+  return found;
 }

@@ -152,7 +152,7 @@ describe('among messages that share a revision, a subscriber', () => {
   }
 
   it('resumes after the last acknowledged one, also after a compaction', async () => {
-    const { header } = await publishTogether(client, ...'fbdcea');
+    const { header } = await publishTogether(client, ...'abcdef');
     expect([await read(2), await read(1, 'break'), await read(2, 'break')]).toEqual(['ab', 'c', 'cd']);
     // Earlier versions read only the position.
     expect(await client.getText('t/positions/s')).toBe(String(header.revision - 1));
@@ -160,6 +160,13 @@ describe('among messages that share a revision, a subscriber', () => {
     await client.compact((await client.put('x', '')).header.revision, { physical: true });
     expect([await read(1), await read(2)]).toEqual(['d', 'ef']);
     expect(await new Topic(client, 't').trim()).toBe(6);
+  });
+
+  it('keeps the order of their writes, and skips none whose name is out of order', async () => {
+    await publishTogether(client, ...'acbed');
+    expect([await read(2), await read(2), await read(1)]).toEqual(['ac', 'cb', 'c']);
+    await client.compact((await client.put('x', '')).header.revision, { physical: true });
+    expect(await read(3)).toBe('cde');
   });
 
   it.each(['0', '1'])('starts again when %s is written to its position', async (position) => {
