@@ -48,13 +48,19 @@ describe('--decode auto', () => {
     expect(await render('mail/', '{{getv "0"}}', '--decode=yaml')).toBe(json);
   });
 
-  it('renders several documents, a scalar document and a binary value unchanged', async () => {
-    await cli.put({ 'mixed/0': 'a: 1\n---\nb: 2\n', 'mixed/1': '---\n0644\n' });
+  it('renders several documents and a binary value unchanged', async () => {
+    await cli.put({ 'mixed/0': 'a: 1\n---\nb: 2\n' });
     await putBytes('mixed/der', '\x30\x82\x01\xff');
     expect(await render('mixed/', '{{join (getlist "") ""}}{{getv "der"}}', '--decode=auto')).toBe(
-      'a: 1\n---\nb: 2\n---\n0644\nMIIB/w==',
+      'a: 1\n---\nb: 2\nMIIB/w==',
     );
     await expect(render('mixed/', 'x', '--decode=json')).rejects.toThrow('cannot decode');
+  });
+
+  it('keeps the value of an empty or scalar YAML document for conditions, comparisons and json', async () => {
+    await cli.put({ 'one/empty': '---\n# nothing yet\n', 'one/off': '---\nfalse\n', 'one/port': '---\n8080\n' });
+    const text = '{{range .kvs}}{{if .value}}{{gt .value 1024}} {{end}}{{json .value}};{{end}}';
+    expect(await render('one/', text, '--decode=auto')).toBe('null;false;true 8080;');
   });
 
   it.each([
@@ -118,6 +124,7 @@ describe('--decode proto', () => {
     ['{.kvs[?(@.value.on==false)].key}', 'web/b web/c'],
     ['{.kvs[?(@.value.on)].key}', 'web/a'],
     ['{.kvs[*].value.on}', 'true false false'],
+    ['{range .kvs[*]}{range .value.on}on{end};{end}', 'on;;;'],
     ['{.kvs[*].value}', '{"addr":"a","on":true} {"addr":"b"}'],
     ['{.kvs[*].value.port}{.kvs[*].value.next}{.kvs[*].value.id}', ''],
   ])('evaluates the JSONPath %s', async (path, expected) => {
