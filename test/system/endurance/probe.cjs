@@ -99,11 +99,12 @@ if (require('node:worker_threads').isMainThread) {
   const { skip } = require('./skipping-clock.cjs');
   const control = net.connect(process.env.ENDURANCE_CONTROL).unref();
   countDialsAndCalls();
-  setInterval(gc, collectionMs).unref();
+  setInterval(() => void gc(), collectionMs).unref();
   // A program must not outlive its test.
   control.on('error', () => undefined).on('close', () => process.kill(process.pid, 'SIGKILL'));
-  control.on('data', async (line) => {
+  const answer = async (line) => {
     if (Number(line) > 0) await skip(Number(line));
     control.write(`${JSON.stringify(takeSample())}\n`);
-  });
+  };
+  control.on('data', (line) => void answer(line));
 }

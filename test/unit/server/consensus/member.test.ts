@@ -78,6 +78,7 @@ function make(votersOnly = [1n, 2n, 3n]): void {
     random: {},
     log: silentLog,
     raft: machine as unknown as RaftMachine,
+    durableLog: {},
     snapshotIndex: 0,
     remotes: [{ id: 7n, peerUrls: ['http://m7'] }],
     transport: {
