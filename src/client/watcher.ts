@@ -98,7 +98,7 @@ export class Watcher implements AsyncIterable<WatchBatch> {
   /** The same from serializable reads, whose revision may be long past. */
   #tentativeStartRevision = Infinity;
   /** The watch may skip compacted revisions below this one, since only a serializable read has asked for them. @internal */
-  firstRequiredRevision = 0;
+  firstRequiredRevision = -Infinity;
   readonly #hub: WatcherOwner;
   readonly #queue: WatchBatch[] = [];
   #queuedBytes = 0;
