@@ -72,9 +72,10 @@ describe.runIf(hasZone).each(['http', 'https'])('an %s endpoint with an IPv6 zon
 
   it('serves get --at', async () => {
     await tsetcd(`--endpoints=${member.endpoint}`, 'put', 'zone', 'value');
-    const at = `--at=${new Date().toISOString()}`;
-    const { stdout, stderr } = await tsetcd(`--endpoints=${endpoint()}`, ...caFlags, 'get', 'zone', at);
-    expect(stdout, stderr).toContain('value');
+    const read = () =>
+      tsetcd(`--endpoints=${endpoint()}`, ...caFlags, 'get', 'zone', `--at=${new Date().toISOString()}`);
+    // The time of a revision is rounded, so it may still lie ahead.
+    await expect.poll(read).toMatchObject({ stdout: 'zone\nvalue\n' });
   });
 
   it.each(['gateway', 'grpc-proxy'])('serves its metrics through the %s', async (kind) => {
