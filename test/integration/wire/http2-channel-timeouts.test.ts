@@ -129,12 +129,14 @@ describe('connectHttp2 with an unreachable server', () => {
       message: dialing('connection timed out'),
       unsent: true,
     });
+    // A second attempt began as the caller left. It would end early if its TCP connect were still pending.
+    await until(() => listener.sockets.length === 2);
+    await flushSockets();
     vi.advanceTimersByTime(18_999);
     await flushSockets();
     expect(listener.closed).toBe(0);
     vi.advanceTimersByTime(1);
     await until(() => listener.closed === 1);
-    // The second attempt began when the first had stalled, as the caller left.
     vi.advanceTimersByTime(1000);
     await until(() => listener.closed === 2);
     expect([listener.acceptedAtMs, vi.getTimerCount()]).toEqual([[0, 1000], 0]);
