@@ -222,7 +222,10 @@ it('a removed member starts once its wal and snap directories are replaced by re
 
 it('an unused rescued member refuses to start once its peers are back, but rejoins from its copy', async () => {
   const [a, b, c] = await apart();
-  await Promise.all([a, b, c].map((m) => m.stop('SIGKILL')));
+  // The second rescue finds the peers by the client URLs in this store. A kill could come before they are saved.
+  await until('the member to catch up', () => serves(c));
+  await c.stop();
+  await Promise.all([a, b].map((m) => m.stop('SIGKILL')));
   const [file = '', ...words] = command;
   const { dataDir } = c.options;
   const rescued = await run(file, [...words, 'cluster', 'rescue', dataDir, '--yes', '--end-other-members']);
