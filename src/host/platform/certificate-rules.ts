@@ -6,6 +6,7 @@ import {
   type ConnectionOptions,
   type DetailedPeerCertificate,
   type PeerCertificate,
+  type TLSSocket,
 } from 'node:tls';
 import {
   hasWeakSignature,
@@ -40,6 +41,13 @@ export function findWeakSignature(leaf: X509Certificate, loadTrusted: () => Trus
   }
   return weakSignatureText;
 }
+
+/**
+ * Whether the other side has sent a certificate in this handshake, whose chain needs no further check. Node also calls
+ * a resumed TLS 1.3 session authorized if it never had a certificate, and Bun needs `findWeakSignature`.
+ */
+export const isVerifiedByRuntime = (socket: Pick<TLSSocket, 'authorized' | 'isSessionReused'>): boolean =>
+  !isBun && socket.authorized && !socket.isSessionReused();
 
 /** Options that refuse SHA-1 on connections that otherwise leave verification to the runtime. */
 export const signatureCheckOptions: Pick<ConnectionOptions, 'checkServerIdentity'> = isBun

@@ -44,7 +44,12 @@ import { TlsFilesError } from './tls-files-error.ts';
 import { crlBytesMax, isRevoked, normalizeCertSerial, parseRevokedSerials } from './crl.ts';
 import { parsePemCertificates } from '../../base/text/pem-certificates.ts';
 import { checkCipherSuites } from './cipher-suites.ts';
-import { findWeakSignature, hasUnsupportedKeyUsage, checkMemberIdentity } from '../platform/certificate-rules.ts';
+import {
+  findWeakSignature,
+  hasUnsupportedKeyUsage,
+  checkMemberIdentity,
+  isVerifiedByRuntime,
+} from '../platform/certificate-rules.ts';
 import { readRenewableFile } from '../platform/read-renewable.ts';
 import { reverseAtOtherServers } from '../platform/name-servers.ts';
 
@@ -269,11 +274,16 @@ export class TlsFiles {
 
   #verify(socket: TLSSocket, sanLookup: LookupFunction | undefined): string | undefined | Promise<string | undefined> {
     if (!this.#requiresClientCert) return undefined;
+    const { allowedCommonNames, allowedHostnames, crlFile } = this.#options;
+    const hasOwnChecks =
+      allowedCommonNames.length + allowedHostnames.length > 0 || crlFile !== '' || sanLookup !== undefined;
+    // Reading the certificate parses it again, which takes up to a tenth of a handshake's CPU time.
+    if (!hasOwnChecks && isVerifiedByRuntime(socket)) return undefined;
     const certificate = readPeerCertificate(socket);
     if (certificate === undefined) return "tls: client didn't provide a certificate";
     const wrong = this.#checkChain(socket, certificate, 'client');
     if (wrong !== undefined) return `tls: failed to verify certificate: ${wrong}`;
-    const common = this.#options.allowedCommonNames.length > 0 ? readCommonName(socket) : '';
+    const common = allowedCommonNames.length > 0 ? readCommonName(socket) : '';
     if (!this.#hasAllowedName(common, certificate)) return notAllowed;
     const revoked = this.#revocation(certificate);
     if (revoked !== undefined || sanLookup === undefined) return revoked;

@@ -49,6 +49,7 @@ function socket(pair: CertKeyPair | undefined, { error, cn, from = '127.0.0.1' }
     authorized: error === undefined && pair !== undefined,
     authorizationError: error,
     remoteAddress: from,
+    isSessionReused: () => false,
     getPeerX509Certificate: () => certificate,
     getPeerCertificate: () => ({ subject: { CN: cn }, raw: certificate?.raw }),
   } as unknown as TLSSocket;
@@ -77,6 +78,17 @@ describe('TlsFiles client verification', () => {
       filesOf().listenerTls().options.requestCert,
       filesOf({ trustedCaFile: '' }).listenerTls().options.requestCert,
     ]).toEqual([true, false]);
+  });
+
+  it('does not read a certificate that OpenSSL has verified and that no other check needs', () => {
+    const unread = (): never => expect.unreachable('the certificate was read');
+    const from = Object.assign(socket(own), { getPeerX509Certificate: unread, getPeerCertificate: unread });
+    expect(verify({}, from)).toBeUndefined();
+  });
+
+  it('requires a certificate of a resumed session, which Node calls authorized without one', () => {
+    const from = Object.assign(socket(undefined), { authorized: true, isSessionReused: () => true });
+    expect(verify({}, from)).toBe("tls: client didn't provide a certificate");
   });
 
   it("re-checks a certificate by Go's rules when OpenSSL rejects it", () => {
