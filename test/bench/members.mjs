@@ -193,7 +193,11 @@ export class Cluster {
     return { ca: read('ca.crt'), cert: read(`${user}.crt`), key: read(`${user}.key`) };
   }
   cpu() {
-    return this.members.reduce((sum, m) => sum + cpuSeconds(m.pid), 0);
+    return this.memberCpu().reduce((sum, seconds) => sum + seconds, 0);
+  }
+  /** Returns the CPU seconds of each member, with all its threads. */
+  memberCpu() {
+    return this.members.map(({ pid }) => cpuSeconds(pid));
   }
   /**
    * Returns the CPU seconds of each tsetcd member's main thread. The list is empty for etcd and ZooKeeper, which have

@@ -120,7 +120,7 @@ for (const [name, workload] of Object.entries(workloads)) {
       ...formatMedianRound(valuesOf('etcd'), valuesOf('tsetcd')),
       ...[...baselines.keys()].flatMap((kind) => formatCell(`to ${kind}`, ratiosTo(kind))),
     ];
-    if (cells.length > 0) console.log(`  ${field.padEnd(24)} ${cells.join('   ')}`);
+    if (cells.length > 0) console.log(`  ${field.padEnd(30)} ${cells.join('   ')}`);
   }
 }
 if (Object.values(results).flatMap(Object.values).flat().length === 0) {

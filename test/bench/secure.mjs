@@ -75,7 +75,15 @@ function loadsFor(members, count) {
     (total, endpoints, ...words) =>
     () =>
       repeat({ total }, () => etcdctlAsRoot(members, endpoints, ...words));
-  const watch = '--conns=10 --clients=10 watch --streams=10 --watch-per-stream=50 --watched-key-total=1 --put-rate=0';
+  // Report only the rate. The watch latencies that etcd's `benchmark` prints measure only its internal queue.
+  const watch = (conns, watchersEach, puts) => async () => {
+    const streams = `--conns=${conns} --clients=${conns} watch --streams=${conns} --watch-per-stream=${watchersEach}`;
+    const { rate } = await benchmark(
+      members,
+      `${streams} --watched-key-total=1 --put-rate=0 --put-total=${count(puts)}`,
+    );
+    return { rate };
+  };
   return {
     idle: () => sleep(count(5000)),
     'first-put-1': calls(1, 1, 1000, `put ${keys} --val-size=1000`),
@@ -91,14 +99,32 @@ function loadsFor(members, count) {
     stm: calls(10, 50, 3000, 'stm --keys=1000 --keys-per-txn=4'),
     lock: calls(10, 10, 400, 'stm --stm-locker=lock-client'),
     keepalive: calls(30, 300, 15_000, 'lease-keepalive'),
-    // Report only the rate. The watch latencies that etcd's `benchmark` prints measure only its internal queue.
-    watch: async () => ({ rate: (await benchmark(members, `${watch} --put-total=${count(600)}`)).rate }),
+    watch: watch(10, 50, 600),
     'put-10kB': calls(10, 50, 5000, `put ${keys} --val-size=10000`),
     'put-200kB': calls(10, 10, 300, `put ${keys} --val-size=200000`),
     connect: () => openConnections(members, count(600)),
     login: commands(12, first, '--user=app:app-password', 'get', 'key'),
     snapshot: commands(1, first, 'snapshot', 'save', join(members.dir, 'snapshot.db')),
     hashkv: commands(1, members.endpoints, 'endpoint', 'hashkv'),
+    'watch-stream': watch(1, 1000, 300),
+    'watch-5000': watch(500, 10, 200),
+  };
+}
+
+/**
+ * Starts to count CPU time. The returned function gives that of all members, of the busiest one and, for tsetcd, of the
+ * busiest main thread, in ms.
+ */
+function countCpu(members) {
+  const [allBefore, mainBefore] = [members.memberCpu(), members.mainThreadCpu()];
+  const usedMs = (after, before) => after.map((seconds, i) => 1000 * (seconds - before[i]));
+  return () => {
+    const [all, main] = [usedMs(members.memberCpu(), allBefore), usedMs(members.mainThreadCpu(), mainBefore)];
+    return {
+      cpuMs: all.reduce((sum, ms) => sum + ms),
+      busiestMemberMs: Math.max(...all),
+      ...(main.length > 0 ? { mainThreadMs: Math.max(...main) } : {}),
+    };
   };
 }
 
@@ -115,11 +141,11 @@ export const secure = (count) => ({
     if (unknown !== undefined) throw new Error(`unknown load "${unknown}"; choose from ${names.join(',')}`);
     const metrics = { failedLoads: 0 };
     for (const name of wanted ?? names) {
-      const before = members.cpu();
+      const readCpu = countCpu(members);
       try {
         const measured = {
           ...(await loads[name]()),
-          cpuMs: 1000 * (members.cpu() - before),
+          ...readCpu(),
           MB: members.memory().rssAnonMB,
         };
         for (const [metric, value] of Object.entries(measured)) metrics[`${name} ${metric}`] = value;
