@@ -22,7 +22,8 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 
 const apiserver = 'k8s.io/apiserver';
-const version = 'v0.37.2';
+/** The newest version that Go 1.26 builds. */
+const version = 'v0.37.4';
 const here = dirname(fileURLToPath(import.meta.url));
 const top = join(here, '../../..');
 const { values, positionals } = parseArgs({
