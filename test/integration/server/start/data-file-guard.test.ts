@@ -165,7 +165,7 @@ it('comparePath tells absence from other failures, and ignores process.chdir', (
 
 function watchFakeFiles(first: PathComparison) {
   const clock = new FakeClock();
-  const state = { wal: first, changes: [] as boolean[] };
+  const state = { wal: first, store: 'same' as PathComparison, changes: [] as boolean[] };
   const segment = (compare: () => PathComparison) => () => ({
     path: 'segment',
     file: { comparePath: compare, isAtPath: async () => compare() === 'same' } as unknown as DiskFile,
@@ -173,7 +173,7 @@ function watchFakeFiles(first: PathComparison) {
   const guard = new DataFileGuard({ clock: clock as Clock, log: silentLog });
   guard.start({
     wal: segment(() => state.wal),
-    store: segment(() => 'same'),
+    store: segment(() => state.store),
     onChange: (is) => state.changes.push(is),
   });
   const pass = async (seconds: number, wal: PathComparison) => {
@@ -184,7 +184,7 @@ function watchFakeFiles(first: PathComparison) {
     }
     return state.changes;
   };
-  return { guard, pass };
+  return { guard, pass, state };
 }
 
 it('DataFileGuard reports after ten seconds without a break, and a failed check changes nothing', async () => {
@@ -202,4 +202,15 @@ it('DataFileGuard ignores a file that differs from its path right after it was o
   const { guard, pass } = watchFakeFiles('different');
   expect(await pass(30, 'different')).toEqual([]);
   expect(guard.mayChange()).toBe(true);
+});
+
+it.each([
+  { wal: 'same', store: 'absent', mayRead: true },
+  { wal: 'same', store: 'different', mayRead: false },
+  { wal: 'absent', store: 'absent', mayRead: false },
+])('DataFileGuard opens no file of a replacement: $wal WAL, $store store', async ({ wal, store, mayRead }) => {
+  const { guard, pass, state } = watchFakeFiles('same');
+  state.store = store;
+  await pass(1, wal);
+  expect(guard.mayRead()).toBe(mayRead);
 });
