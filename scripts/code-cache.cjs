@@ -40,6 +40,11 @@ if (isReproducible) for (const name of ['maglev', 'turbofan']) disableFeature(na
 
 const [dist, program] = [resolve(process.argv[2]), process.argv[3]];
 const scripts = new Map();
+/**
+ * In the npm package, a larger chunk has a cache only if a typical command loads it. The others hold the storage engine
+ * and the server, whose commands run far longer than a cache would save.
+ */
+const rareChunkBytesMax = isReproducible ? Infinity : 200_000;
 
 function compileOnce(name) {
   // Use the relative name, since the path would be embedded in the cache.
@@ -53,7 +58,9 @@ async function compileProgram() {
     compileOnce(program);
     return;
   }
-  for (const name of fs.readdirSync(join(dist, 'cli'))) if (name.endsWith('.cjs')) compileOnce(`cli/${name}`);
+  for (const name of fs.readdirSync(join(dist, 'cli')))
+    if (name.endsWith('.cjs') && fs.statSync(join(dist, 'cli', name)).size <= rareChunkBytesMax)
+      compileOnce(`cli/${name}`);
   await useCli(
     linkChunks((name) =>
       name.startsWith('lib/') ? require(join(dist, name)) : run(compileOnce(name), join(dist, name)),

@@ -21,10 +21,14 @@ describe('the bundles', () => {
   const built = existsSync(join(repoRoot, 'dist', `member-${process.version}-${process.arch}.cache`));
   it.runIf(built)('ship with code caches that V8 accepts', () => {
     const check = `const { cacheFile, compile } = require('./bin/load.cjs');
-process.argv.slice(1).filter((file) => compile(file, fs.readFileSync(cacheFile(file))).cachedDataRejected !== false)`;
-    expect(execFileSync(process.execPath, ['-p', check, ...programs], { cwd: repoRoot, encoding: 'utf8' })).toBe(
-      '[]\n',
-    );
+const cached = process.argv.slice(1).filter((file) => fs.existsSync(cacheFile(file)));
+const rejected = cached.filter((file) => compile(file, fs.readFileSync(cacheFile(file))).cachedDataRejected !== false);
+JSON.stringify({ cached: cached.length, rejected })`;
+    const output = execFileSync(process.execPath, ['-p', check, ...programs], { cwd: repoRoot, encoding: 'utf8' });
+    const { cached, rejected } = JSON.parse(output);
+    expect(rejected).toEqual([]);
+    // A few large chunks of rare commands have none.
+    expect(cached).toBeGreaterThan(programs.length - 6);
   });
 
   it.each(['put a b', '--user put member list', 'endpoint health', 'alarm list'])(
