@@ -23,12 +23,14 @@ describe('the bundles', () => {
     const check = `const { cacheFile, compile } = require('./bin/load.cjs');
 const cached = process.argv.slice(1).filter((file) => fs.existsSync(cacheFile(file)));
 const rejected = cached.filter((file) => compile(file, fs.readFileSync(cacheFile(file))).cachedDataRejected !== false);
-JSON.stringify({ cached: cached.length, rejected })`;
+JSON.stringify({ cached, rejected })`;
     const output = execFileSync(process.execPath, ['-p', check, ...programs], { cwd: repoRoot, encoding: 'utf8' });
     const { cached, rejected } = JSON.parse(output);
     expect(rejected).toEqual([]);
-    // A few large chunks of rare commands have none.
-    expect(cached).toBeGreaterThan(programs.length - 6);
+    // Only the large chunks of rare commands may have none.
+    const lacking = programs.filter((file) => !cached.includes(file));
+    expect(lacking.filter((file) => readFileSync(file).length <= 200_000)).toEqual([]);
+    expect(lacking.length).toBeLessThanOrEqual(2);
   });
 
   it.each(['put a b', '--user put member list', 'endpoint health', 'alarm list'])(
