@@ -12,6 +12,13 @@ const files = readdirSync(src, { recursive: true, encoding: 'utf8' })
   .filter((f) => /\.tsx?$/.test(f))
   .map((f) => f.replaceAll(sep, '/'))
   .sort();
+const pages = readdirSync(top)
+  .concat(
+    ['docs', 'src'].flatMap((dir) =>
+      readdirSync(join(top, dir), { recursive: true, encoding: 'utf8' }).map((f) => join(dir, f)),
+    ),
+  )
+  .filter((f) => f.endsWith('.md'));
 const text = new Map(files.map((f) => [f, readFileSync(join(src, f), 'utf8')]));
 
 /** The modules, by directory. A file belongs to the module with the longest matching path. */
@@ -430,14 +437,17 @@ describe('tidy', () => {
     expect([...new Set(cited)].filter((c) => !rules.has(c))).toEqual(['G-KV-0', 'D-0', 'F-0']);
   });
 
+  it('every row of a table has as many cells as its header', () => {
+    const countCells = (row) => row.split(/(?<!\\)\|/).length;
+    const findUnevenRows = (markdown) =>
+      (markdown.match(/^ *\|.*\n *\|[-:| ]+\|(?:\n *\|.*)*/gm) ?? [])
+        .map((table) => table.split('\n'))
+        .flatMap(([header, ...rows]) => rows.filter((row) => countCells(row) !== countCells(header)));
+    expect(findUnevenRows('| a |\n|---|\n| b \\| c |\n| | d |')).toEqual(['| | d |']);
+    expect(pages.flatMap((page) => findUnevenRows(readFileSync(join(top, page), 'utf8')))).toEqual([]);
+  });
+
   it('documentation links point to existing files and headings', () => {
-    const pages = readdirSync(top)
-      .concat(
-        ['docs', 'src'].flatMap((dir) =>
-          readdirSync(join(top, dir), { recursive: true, encoding: 'utf8' }).map((f) => join(dir, f)),
-        ),
-      )
-      .filter((f) => f.endsWith('.md'));
     const badPage = '[a](missing.md) [b](README.md#missing)';
     const textOf = (page: string): string => (page === 'bad.md' ? badPage : readFileSync(join(top, page), 'utf8'));
     const links = [...pages, 'bad.md'].flatMap((page) =>
