@@ -220,6 +220,8 @@ describe.skipIf(etcd === undefined).each(clusters)('a mixed cluster of %s, %s, %
           },
         ),
     );
+    // A member does not campaign until it has applied its promotion, and etcd does not repeat the transfer.
+    await cluster.converged();
     await cluster.moveLeader(joiner);
     await writes(5);
     await cluster.converged();
