@@ -77,6 +77,14 @@ globalThis.setInterval = (callback, ms, ...args) => new SkippingTimer(() => call
 globalThis.clearTimeout = globalThis.clearInterval = (timer) =>
   void (pending.delete(timer) || real.clearTimeout(timer));
 performance.now = mono;
+// The command line's bundle reads this clock instead.
+process.hrtime = Object.assign(
+  () => {
+    const ns = Math.round(mono() * 1e6);
+    return [Math.floor(ns / 1e9), ns % 1e9];
+  },
+  { bigint: process.hrtime.bigint },
+);
 Date.now = () => real.wall() + Math.floor(skippedMs);
 
 /** Resolves after `ms` of simulated time. Between such calls, the clocks run at their real speed. */
