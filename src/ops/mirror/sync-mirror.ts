@@ -115,6 +115,10 @@ export class SyncMirror {
     return describeSideError(error, this.#options);
   }
 
+  readonly #recordLagCause = (error: SideError): void => {
+    this.#options.status.lagCause = this.#describe(error);
+  };
+
   async #round(call: RoundCall): Promise<void> {
     const { source, destination, status, txnOpsMax, clock, log } = this.#options;
     const deletesMax = this.#deleteLimit.countRemaining(clock.mono());
@@ -167,7 +171,8 @@ export class SyncMirror {
       },
       stored: stored?.value,
       revision: target.header.revision,
-      onFailure: (error) => (status.lagCause = this.#describe(error)),
+      // A closure would retain this round's scope, and through `isForeign` the writers of all earlier rounds.
+      onFailure: this.#recordLagCause,
     });
     await writer.write(records.filter((other) => other !== stored).map(({ key }) => [{ key, value: undefined }]));
     this.#writer = writer;
@@ -276,9 +281,7 @@ export class SyncMirror {
     for (let logged = status.problem; !signal.aborted; await sleep(clock, pollMs, signal)) {
       if (status.problem !== logged) log((logged = status.problem) ?? 'following the source');
       // An unreachable source shows as lag.
-      await this.#readSourceHeader({ signal, timeoutMs: 5 * pollMs }).catch(
-        (error: SideError) => (status.lagCause = this.#describe(error)),
-      );
+      await this.#readSourceHeader({ signal, timeoutMs: 5 * pollMs }).catch(this.#recordLagCause);
       this.#feed?.poll();
     }
   }
