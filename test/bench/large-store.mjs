@@ -55,7 +55,8 @@ async function runRows(cluster, keys) {
   const revision = await findRevision();
   const hash = await hashKV(revision);
   await row('defrag', () => member.ask('maintenance/defragment'));
-  metrics['defrag disk MB'] = cluster.diskMB();
+  // The size of the WAL depends on when its files were last purged.
+  metrics['defrag store MB'] = cluster.diskMB('member/snap');
   if (hash === undefined || hash !== (await hashKV(revision)))
     throw new Error('the hash is missing, or defrag changed it');
   await step('count');

@@ -221,10 +221,10 @@ export class Cluster {
     );
     return bytes.reduce((a, b) => a + b) / 1e6;
   }
-  diskMB() {
+  diskMB(subdirectory = '') {
     const walk = (p) =>
       statSync(p).isDirectory() ? readdirSync(p).reduce((a, n) => a + walk(join(p, n)), 0) : statSync(p).blocks * 512;
-    return Math.round(walk(this.members[0].dir) / 1e6);
+    return Math.round(walk(join(this.members[0].dir, subdirectory)) / 1e6);
   }
   async stop(signal = 'SIGTERM') {
     await Promise.all(this.members.map((m) => m.stop(signal)));
