@@ -22,6 +22,12 @@ const cli = (member: MemberProcess, ...args: string[]) =>
 const untilUnhealthy = (member: MemberProcess) =>
   until('the health check to fail', async () => !(await member.isHealthy()), 40_000, 250);
 
+/** Renames the directory first, since a file that the member creates meanwhile would make the deletion fail. */
+function deleteDataDir({ options: { dataDir } }) {
+  renameSync(dataDir, `${dataDir}.deleted`);
+  rmSync(`${dataDir}.deleted`, { recursive: true });
+}
+
 async function probe({ url }: MemberProcess): Promise<Record<string, number>> {
   const paths = ['/health', '/readyz', '/livez', '/health?serializable=true'];
   return Object.fromEntries(await Promise.all(paths.map(async (path) => [path, (await httpGet(url + path)).status])));
@@ -40,7 +46,7 @@ it.concurrent('an only voter without its files refuses writes, and serves all th
   early.keepLease(expiring.ID, 3);
   await early.put('leased', 'x', { lease: expiring.ID });
 
-  rmSync(member.options.dataDir, { recursive: true });
+  deleteDataDir(member);
   // These make a raft snapshot due.
   for (let i = 0; i < 5; i++) await early.put('key', 'last');
   await untilUnhealthy(member);
@@ -114,7 +120,7 @@ it.concurrent('members that have all lost their files accept a login, so that th
   for (const words of ['put key last', 'user add root:secret', 'user grant-role root root', 'auth enable'])
     expect(await cli(member, ...words.split(' '))).toMatchObject({ code: 0 });
 
-  for (const { options } of cluster.members) rmSync(options.dataDir, { recursive: true });
+  for (const m of cluster.members) deleteDataDir(m);
   const hasLeader = async () => (await httpGet(`${member.url}/metrics`)).body.includes('\netcd_server_has_leader 1');
   await until('the loss of the leader', async () => !(await hasLeader()), 60_000, 250);
   await until('the missing files', () => member.log.includes('dataFilesMissing'), 30_000, 250);
