@@ -5,6 +5,7 @@ import { afterEach, expect, it } from 'vitest';
 import { type Client, rpc } from '../../../src/client/index.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
 import type { MemberProcess } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 
 const sector = 4096;
 
@@ -20,23 +21,28 @@ async function stoppedBy(signal: NodeJS.Signals, after?: (client: Client) => Pro
   await cluster.converged();
   const leader = await cluster.leader();
   const victim = cluster.members.find((m) => m !== leader) as MemberProcess;
+  // A corrupt last commit counts as a torn write, and needs no repair. So a later commit must reach the disk.
+  await until('the commit of the keys', () => findSegment(victim, 'value 119.'));
+  await client.put('later', 'a later commit');
+  await until('a later commit', () => findSegment(victim, 'a later commit'));
   await victim.stop(signal);
   return victim;
 }
 
+/** The path of a segment file that contains `text`. */
+function findSegment({ options }, text) {
+  const store = join(options.dataDir, 'member/snap/db.store');
+  const paths = readdirSync(store).map((name) => join(store, name));
+  return paths.find((path) => path.endsWith('.seg') && readFileSync(path).includes(text));
+}
+
 /** Corrupts the store's segment files by calling `change` at the offset where `text` occurs. */
 function damage(victim: MemberProcess, text: string, change: (bytes: Buffer, at: number) => void): void {
-  const snap = join(victim.options.dataDir, 'member/snap');
-  for (const name of readdirSync(snap, { recursive: true, encoding: 'utf8' })) {
-    if (!name.endsWith('.seg')) continue;
-    const bytes = readFileSync(join(snap, name));
-    const at = bytes.indexOf(text);
-    if (at < 0) continue;
-    change(bytes, at);
-    writeFileSync(join(snap, name), bytes);
-    return;
-  }
-  throw new Error(`${text} is in no segment`);
+  const path = findSegment(victim, text);
+  if (path === undefined) throw new Error(`${text} is in no segment`);
+  const bytes = readFileSync(path);
+  change(bytes, bytes.indexOf(text));
+  writeFileSync(path, bytes);
 }
 
 it('a member repairs the records of a zeroed sector that a compaction runs into', async () => {
