@@ -54,9 +54,6 @@ export function planVariables(
   const variables: Record<string, string> = {};
   const ignored: string[] = [];
   const keysByName = new Map<string, Uint8Array>();
-  // The prefix `shop` must not pass on the secrets of `shop-admin/`.
-  const prefixText = asBuffer(prefix).toString();
-  const lacksSeparator = /[\p{L}\d]$/u.test(prefixText);
   const respelt: string[] = [];
   let totalBytes = 0;
   for (const { key, value } of kvs) {
@@ -67,8 +64,7 @@ export function planVariables(
       .replace(/^\//, '')
       .replace(/\W/g, (char) => (char === '/' ? separator : '_'))
       .toUpperCase();
-    const isNeighbour = lacksSeparator && !rest.startsWith('/');
-    const obstacle = isNeighbour ? `it is not below ${quote(`${prefixText}/`)}` : describeObstacle(name, inherited);
+    const obstacle = describeObstacle(name, inherited);
     if (obstacle !== undefined) {
       ignored.push(`the key ${quote(key)} is ignored: ${obstacle}`);
       continue;

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { decodeTextWithBom } from '../../base/text/file-text.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import type { FlagSpec, FlagsOf } from '../cli/spec.ts';
+import type { FlagsOf } from '../cli/spec.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { lendTerminal } from '../process/output.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
@@ -16,9 +16,8 @@ import {
   passphraseCandidates,
 } from '../../backup/crypto/secret-file.ts';
 import { shellCommand } from '../../host/platform/commands.ts';
-import type { AnyFlags } from '../cli/command-tree.ts';
 import { BackupError } from '../../backup/backup-error.ts';
-import { decryptFlags, type DecryptFlags, encryptFlags, type EncryptFlags, type secretFlags } from './key-flags.ts';
+import { type DecryptFlags, type EncryptFlags, type secretFlags } from './key-flags.ts';
 import { AgeEncryption, isNativeAgeRecipient, isAgeText } from '../../backup/crypto/age-file.ts';
 
 const keyCommandMs = 60_000;
@@ -71,12 +70,6 @@ function keyLines(
     .filter((line) => line !== '' && !line.startsWith('#'));
   if (lines.length === 0) throw new CommandError(ExitCode.InvalidInput, `${file} has no key`);
   return lines;
-}
-
-function refuseEmpty(inv: CommandInvocation<AnyFlags>, flags: readonly FlagSpec[]): void {
-  for (const { name, type } of flags)
-    if (type === 'string' && inv.flags.given(name) && inv.flags.string(name) === '')
-      throw badArgsError(`--${name} is empty`);
 }
 
 function readKeyBytes(inv: CommandInvocation<FlagsOf<typeof secretFlags>>): Buffer | undefined {
@@ -156,7 +149,6 @@ export function loadBackupEncryption(
   inv: CommandInvocation<EncryptFlags & { continuous: 'bool'; 'whole-every': 'duration' }>,
 ): Promise<BackupEncryption | undefined> {
   return withKeyErrorAdvice(async () => {
-    refuseEmpty(inv, encryptFlags);
     const recipients = [
       ...inv.flags.strings('recipient').map((one) => one.trim()),
       ...keyLines(inv, 'recipients-file'),
@@ -164,9 +156,8 @@ export function loadBackupEncryption(
     const keyBytes = readKeyBytes(inv);
     const key = keyBytes === undefined ? undefined : new BackupSecretKey(parseEncryptionKeyFile(keyBytes));
     const phrase = passphraseForWriting(inv);
-    // An empty variable in a script must not lead to an unencrypted backup.
-    if (inv.flags.given('recipient') && (inv.flags.strings('recipient').length === 0 || recipients.includes('')))
-      throw badArgsError('--recipient is empty');
+    // An empty variable in a list must not lead to a backup that one of its readers cannot decrypt.
+    if (recipients.includes('')) throw badArgsError('--recipient has an empty item');
     if ([key !== undefined, phrase !== undefined, recipients.length > 0].filter(Boolean).length > 1)
       throw badArgsError(
         'backups are encrypted with a secret key, with a passphrase, or for recipients: use only one of these',
@@ -194,7 +185,6 @@ export function loadBackupEncryption(
 /** Returns the keys for reading backups. @throws CommandError */
 export function loadDecryptionKeyRing(inv: CommandInvocation<DecryptFlags>): Promise<DecryptionKeyRing> {
   return withKeyErrorAdvice(async () => {
-    refuseEmpty(inv, decryptFlags);
     const [key, ...legacyKeys] = keysForReading(inv);
     const [passphrase, ...legacyPassphrases] = passphrasesForReading(inv);
     return DecryptionKeyRing.of({

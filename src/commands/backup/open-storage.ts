@@ -3,7 +3,7 @@ import type { CommandInvocation } from '../cli/invocation.ts';
 import { startProgressIndicator } from '../cli/terminal/progress.ts';
 import { rpcErrorToCommandError } from '../cli/errors/rpc-failure.ts';
 import type { FlagSpec, FlagsOf } from '../cli/spec.ts';
-import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
+import { CommandError, ExitCode } from '../process/exit.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
 import type * as offlineTools from '../util/offline.ts';
 import { dataDirFromFlags } from '../util/run-tool.ts';
@@ -134,7 +134,6 @@ export async function withStorage<T>(
     import('../util/offline.ts'),
   ]);
   const name = inv.flags.string(flag);
-  if (name === '') throw badArgsError(`--${flag} is empty: specify a directory or s3://BUCKET/PREFIX`);
   const meter = new ProgressMeter(inv);
   try {
     const tool = offline.createOfflineToolContext(

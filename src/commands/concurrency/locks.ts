@@ -9,6 +9,7 @@ import type { ForeignKey } from '../../bulk/locks/inspect-queue.ts';
 import { Client } from '../../client/client.ts';
 import { clientOptionsFromFlags } from '../cli/connection/client-options.ts';
 import { formatFollowUpCommand } from '../cli/connection/follow-up-command.ts';
+import { parseShownPrefix } from '../cli/flags/prefix-argument.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { defineCommand, longRead, resultFormats } from '../cli/spec.ts';
 import { startProgressIndicator, formatKeyCount } from '../cli/terminal/progress.ts';
@@ -155,10 +156,11 @@ export const locksCommand = defineCommand({
   argsMax: 1,
   formats: resultFormats,
   async run(inv) {
+    const prefix = bytesToArgument(parseShownPrefix(inv.args[0]));
     await inv.printer();
     await inv.client();
     const meter = await startProgressIndicator(inv, 'locks', formatKeyCount, { waitsForCount: true });
-    const listing = await listLocks(inv, inv.args[0] ?? '', (keys) => meter.update(keys, 0)).finally(() => meter.end());
+    const listing = await listLocks(inv, prefix, (keys) => meter.update(keys, 0)).finally(() => meter.end());
     const { locks } = listing;
     await inv.printResult(
       { locks: locks.map((lock) => lockToJson(lock, listing)) },

@@ -3,6 +3,7 @@ import { etcdHistoryRevisionsMax, isHistoryCostly, type KeyChange, readKeyHistor
 import { badArgsError } from '../process/exit.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
+import { parseShownPrefix } from '../cli/flags/prefix-argument.ts';
 import { defineCommand, longRead } from '../cli/spec.ts';
 import { createChangeSink, usesDefaultFormat, changeJsonStyle } from '../printers/changes.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
@@ -161,7 +162,7 @@ export const historyCommand = defineCommand({
     for (const flag of ['backup', 'cluster-id'] as const)
       if (inv.flags.given(flag) && !inv.flags.given('from'))
         throw badArgsError(`--${flag} needs --from, the backup location`);
-    if (inv.flags.bool('prefix')) return printPrefixHistory(inv, argumentToBytes(keyText));
+    if (inv.flags.bool('prefix')) return printPrefixHistory(inv, parseShownPrefix(keyText));
     const printer = await inv.printer();
     const { format, options } = printer;
     const isGrid = format === 'grid' && options.pairColumns === undefined;

@@ -1,4 +1,4 @@
-/** Safeguards of commands that change many keys: `--max-deletes`, and the warning about the whole key space. */
+/** `--max-deletes`, the safeguard of commands that delete many keys. */
 import { pluralizeCount } from '../../base/text/plural.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import type { FlagsOf, FlagSpec } from '../cli/spec.ts';
@@ -22,6 +22,3 @@ export function checkMaxDeletes({ flags }: CommandInvocation<MaxDeletesFlags>, d
       { reason: 'tooManyDeletes' },
     );
 }
-
-/** An empty prefix often comes from an unset variable. */
-export const wholeKeySpaceWarning = 'the prefix is empty, so this change applies to all keys';

@@ -16,7 +16,7 @@ import { ifRevisionFlag, writeIfUnchanged } from './put.ts';
 import type { ActionPreview } from '../../ops/action-preview.ts';
 import { sleep } from '../../base/sleep.ts';
 import { processClock } from '../../host/process-clock.ts';
-import { checkMaxDeletes, maxDeletesFlag, wholeKeySpaceWarning } from './change-bounds.ts';
+import { checkMaxDeletes, maxDeletesFlag } from './change-bounds.ts';
 
 /** How long to pause before deleting a range without `--range`, in ms, so that the user can still abort. */
 const warningMs = 2000;
@@ -50,7 +50,7 @@ async function warnOfWholeKeySpace(inv: CommandInvocation, revision: number): Pr
   const { formatUndoCommand, laterDeletionsNote } = await import('./undo-command.ts');
   const undo = formatUndoCommand(inv, { kind: 'deletedKeys', prefix: new Uint8Array(0), revision });
   writeWarning(
-    `${wholeKeySpaceWarning}. To restore the deleted keys, ${laterDeletionsNote}, run this before the next compaction:\n  ${undo}`,
+    `the prefix is empty, so this change applies to all keys. To restore the deleted keys, ${laterDeletionsNote}, run this before the next compaction:\n  ${undo}`,
   );
 }
 

@@ -3,6 +3,7 @@ import type { IncomingMessage } from 'node:http';
 import { X509Certificate } from 'node:crypto';
 import { hostname } from 'node:os';
 import type { Log } from '../../base/log.ts';
+import { bytesToArgument } from '../../base/text/quote.ts';
 import { Client } from '../../client/client.ts';
 import { type ClientOptions, type BalancerPolicy, balancerPolicies } from '../../client/options.ts';
 import { createLog, type HostLog, logLevels, openLogSink } from '../../host/log/log.ts';
@@ -23,6 +24,7 @@ import { wireLimitsFromFlags, type WireLimits } from '../../wire/limits.ts';
 import { ClientListener } from '../../wire/listener.ts';
 import { GrpcServer } from '../../wire/server-call.ts';
 import type { ParsedFlags } from '../cli/flags/flags.ts';
+import { parseOptionalPrefix } from '../cli/flags/prefix-argument.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr } from '../process/output.ts';
 import { discoverProxyEndpoints } from './discover.ts';
@@ -48,7 +50,7 @@ const metricsMs = 10_000;
 class ProxyStartError extends Error {}
 
 /** Resolves with an exit code only if the proxy cannot start. */
-export async function startGrpcProxy({ flags }: CommandInvocation<GrpcProxyFlags>): Promise<number> {
+export async function startGrpcProxy({ flags, programName }: CommandInvocation<GrpcProxyFlags>): Promise<number> {
   const log = createLog({
     level: flags.bool('debug') ? 'debug' : 'info',
     format: 'json',
@@ -57,7 +59,8 @@ export async function startGrpcProxy({ flags }: CommandInvocation<GrpcProxyFlags
   exitOnUncaughtError(log, () => 1);
   try {
     checkGrpcProxyFlags(flags);
-    await start(flags, log);
+    const namespace = flags.string('namespace');
+    await start(flags, programName === 'etcd' ? namespace : bytesToArgument(parseOptionalPrefix(namespace)), log);
   } catch (error) {
     if (!(error instanceof ProxyStartError)) throw error;
     writeStderr(`${error.message}\n`);
@@ -127,7 +130,11 @@ function upstreamOptions(
   };
 }
 
-async function start(flags: ParsedFlags<GrpcProxyFlags>, log: ReturnType<typeof createLog>): Promise<void> {
+async function start(
+  flags: ParsedFlags<GrpcProxyFlags>,
+  namespace: string,
+  log: ReturnType<typeof createLog>,
+): Promise<void> {
   const clock = new RealClock();
   const tls = await listenerTls(flags, log);
   if (tls !== undefined)
@@ -146,7 +153,7 @@ async function start(flags: ParsedFlags<GrpcProxyFlags>, log: ReturnType<typeof 
     log,
     processMetrics: processMetricReaders,
     hostname: hostname(),
-    namespace: flags.string('namespace'),
+    namespace,
     leasingPrefix: flags.string('experimental-leasing-prefix'),
     serializableOrdering: flags.bool('experimental-serializable-ordering'),
     autoSyncMs: flags.duration('endpoints-auto-sync-interval'),

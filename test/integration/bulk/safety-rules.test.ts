@@ -139,20 +139,12 @@ describe('a key that is named after its lease', () => {
   });
 });
 
-it.each<[string, string, Route]>([
-  ['copy', 'also matches', () => command('copy web new')],
-  ["the console's Copy", 'also matches', () => transfer('copy', 'web', 'new')],
-  ['rollback', 'also matches', () => command('rollback web --to=1')],
-  ["the console's Restore", 'also matches', () => runBatch({ what: 'rollback', prefix: 'web', to: 1 })],
-  ['del', 'also matches', () => command('del web --prefix')],
-  ["the console's Delete", 'also matches', () => runBatch({ what: 'delete', ranges: [{ start: 'web', end: 'wec' }] })],
-  ['rename', 'newport', () => command('rename web/ new')],
-  ["the console's Rename", 'newport', () => transfer('move', 'web/', 'new')],
-  ['import', 'newport', () => command('import --to=new', { stdin: 'port: 1' })],
-  ["the console's Import", 'newport', () => importInConsole('{"port":"1"}', 'new')],
-])('%s warns of a missing slash: %s', async (_, warning, route) => {
+it.each<[string, Route]>([
+  ['del', () => command('del web --prefix')],
+  ["the console's Delete", () => runBatch({ what: 'delete', ranges: [{ start: 'web', end: 'wec' }] })],
+])('%s warns of a missing slash', async (_, route) => {
   await cli.put({ 'web/port': '1', 'web-admin/port': '2' });
-  expect(await route()).toContain(warning);
+  expect(await route()).toContain('also matches');
 });
 
 it('both routes warn that a compaction ends the undo', async () => {

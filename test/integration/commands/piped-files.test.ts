@@ -35,7 +35,7 @@ describe.skipIf(process.platform !== 'linux')('a file on standard output', () =>
   it.each([
     ['snapshot save /dev/stdout', isSnapshot],
     ['export', isExport],
-    ['render a --template-file /dev/null', (bytes: Buffer) => bytes.length === 0],
+    ["render 'a*' --template-file /dev/null", (bytes: Buffer) => bytes.length === 0],
   ])('from `%s` has no password prompt', (line, isIntact) => {
     const { stdout, stderr } = shell(`echo secret | "$@" --user root ${line} | cat`);
     expect(String(stderr)).toContain('Password');

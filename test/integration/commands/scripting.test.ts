@@ -13,7 +13,7 @@ import { freePorts, scratch } from '../../support/member.ts';
 let cli: CliFixture;
 let revision: number;
 const initial = { 'app/a': '1', 'app/b': '2', 'app/c': '', other: '4' };
-const words = (line: string): string[] => line.split(' ').map((word) => (word === "''" ? '' : word));
+const words = (line: string): string[] => line.split(' ').map((word) => word.replace(/^'(.*)'$/, '$1'));
 
 function inDirectory(files: Record<string, string>): { cwd: string } {
   const { dir } = scratch();
@@ -47,7 +47,7 @@ describe('bulk changes', () => {
     },
   );
 
-  it.each(["apply -f - --prune ''", "del '' --prefix", "del '' --from-key --namespace app/", "rollback '' --to 1"])(
+  it.each(["apply -f - --prune '*'", "del '' --prefix", "del '' --from-key --namespace app/", "rollback '*' --to 1"])(
     '`%s` prints a command that undoes it',
     async (line) => {
       const { code, stderr } = await runCli(words(`${line} --endpoints ${cli.member.endpoints[0]}`), input);

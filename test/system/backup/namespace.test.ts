@@ -44,7 +44,7 @@ it('a continuous backup neither starts nor resumes through a namespace', { timeo
   await client.put('config', 'global');
   await (await new BackupJob(plain, location).following()).stop();
   await expectRefusal(new BackupJob(team, location));
-  expect((await runBackupCommand('show', '', `--from=${location}`)).stdout).toBe('config\nglobal\nteam/config\ntwo\n');
+  expect((await runBackupCommand('show', `--from=${location}`)).stdout).toBe('config\nglobal\nteam/config\ntwo\n');
   expect(await runBackupCommand('verify', `--from=${location}`)).toMatchObject({ code: 0 });
 });
 

@@ -231,14 +231,14 @@ describe.each(kinds)('CLI extensions against %s', { timeout: 120_000 }, (kind) =
     await client.put('past', 'now');
     const seen = await tsetcd(['get', 'past', `--at=${between}`, '--raw']);
     expect([seen.code, seen.stdout]).toEqual(kind === 'etcd' ? [1, ''] : [0, 'then']);
-    const back = await tsetcd([jsonErrors, 'rollback', 'past', `--to=${between}`]);
+    const back = await tsetcd([jsonErrors, 'rollback', 'past', '--one', `--to=${between}`]);
     if (kind === 'etcd') return expect(parseFailure(back)).toEqual(exitsWith(1, 'noRevisionTimes'));
     expect(back).toMatchObject({ code: 0, stdout: 'changed 1\n' });
     expect(await client.getText('past')).toBe('then');
-    expect(parseFailure(await tsetcd([jsonErrors, 'rollback', 'past', '--to=10h']))).toEqual(
+    expect(parseFailure(await tsetcd([jsonErrors, 'rollback', 'past', '--one', '--to=10h']))).toEqual(
       exitsWith(1, 'timeNotRecorded', '10h', ' 20'),
     );
-    expect((await tsetcd(['rollback', 'past', '--to=yesterday'])).code).toBe(128);
+    expect((await tsetcd(['rollback', 'past', '--one', '--to=yesterday'])).code).toBe(128);
   });
 
   it("put --file stores the file's exact bytes", async () => {

@@ -100,7 +100,7 @@ const ownLines = [
   ...supervisors,
   'wait a',
   'top --interval 500ms',
-  'make-mirror --sync --prefix a --dest-prefix c ENDPOINT',
+  'make-mirror --sync --prefix a* --dest-prefix c* ENDPOINT',
   'backup run --continuous --to backups',
 ];
 /**
@@ -296,11 +296,11 @@ it("register accepts --as '' without a warning", async () => {
 });
 
 it.runIf(process.platform === 'linux').each(['a full disk', 'a pipe without a reader'])(
-  'the warning about an empty value does not fail a command whose log is %s',
+  'the warning about a negative value does not fail a command whose log is %s',
   async (log) => {
     const redirect = log === 'a full disk' ? '2>/dev/full' : '3<>log 2>log 3<&-';
     const script = `mkfifo log; exec "$@" ${redirect}`;
-    const job = start(['sh', '-c', script, 'sh', ...command, 'put', 'a', 'x', '--context='], 'pipe');
+    const job = start(['sh', '-c', script, 'sh', ...command, 'put', 'a', 'x', '--ttl=-1'], 'pipe');
     expect(await readText(job.stdout)).toBe('OK\n');
     expect(await job.exit).toEqual([0, null]);
   },

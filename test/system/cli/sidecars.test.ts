@@ -160,7 +160,7 @@ describe('render', () => {
 
   it.each([
     ['passed --check', 'old', '--check=true'],
-    ['replaced an empty file', '', '--check='],
+    ['replaced an empty file', '', '--timeout=30s'],
   ])('with --watch, keeps contents that %s after a failed reload', async (_, old, flag) => {
     work.write('tmpl', 'new');
     work.write('out', old);
@@ -217,13 +217,13 @@ describe('render', () => {
     expect([...names].filter((name) => name.endsWith('.mjs'))).toEqual(['out.mjs']);
   });
 
-  it('warns of a neighbouring prefix, and does not log an undecodable value', async () => {
+  it('does not log an undecodable value', async () => {
     await client.put('a/web-admin/password', 'secret');
-    const { stderr } = await runCli('render a/web --template-file tmpl --decode json'.split(' '), {
+    const { stderr } = await runCli('render a/web-admin/ --template-file tmpl --decode json'.split(' '), {
       cwd: work.dir,
       env: work.env,
     });
-    expect(stderr).toMatch(/also matches "a\/web-admin[^]*cannot decode/);
+    expect(stderr).toMatch(/cannot decode/);
     expect(stderr).not.toContain('secret');
   });
 
@@ -243,8 +243,6 @@ describe('render', () => {
 });
 
 describe('exec', () => {
-  it('warns of an empty prefix', () => work.tsetcd('exec', '', '--', 'true').waitForOutput('the prefix is empty'));
-
   it("passes values to the command's environment without shell expansion", async () => {
     const value = '$(echo x) `y` "\'\né';
     await client.put('a/db/pass-word', value);

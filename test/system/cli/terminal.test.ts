@@ -58,7 +58,7 @@ describe('the CLI on a terminal', { timeout: 120_000 }, () => {
       ['n', 'now'],
       ['y', 'then'],
     ] as const) {
-      const t = tsetcd(['rollback', 'rolled', `--to=${header?.revision}`]);
+      const t = tsetcd(['rollback', 'rolled', '--one', `--to=${header?.revision}`]);
       await t.waitForOutput('~ rolled');
       await t.waitForOutput('Continue? [y/N]');
       t.type(`${answer}\n`);

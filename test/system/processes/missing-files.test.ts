@@ -61,7 +61,7 @@ it.concurrent('an only voter without its files refuses writes, and serves all th
   early.close();
   const { dir } = scratch();
   expect(await cli(member, root, 'user', 'list')).toMatchObject({ code: 0, stdout: 'root\n' });
-  expect(await cli(member, root, 'export', '')).toMatchObject({ code: 0, stdout: expect.stringContaining('last') });
+  expect(await cli(member, root, 'export')).toMatchObject({ code: 0, stdout: expect.stringContaining('last') });
   expect(await cli(member, root, 'snapshot', 'save', join(dir, 'saved.db'))).toMatchObject({ code: 0 });
   expect(await cli(member, root, 'backup', 'run', '--to', join(dir, 'backups'))).toMatchObject({ code: 0 });
   const doctor = await cli(member, root, 'doctor');

@@ -7,7 +7,7 @@ import type { Client } from '../../../client/client.ts';
 import type { CommandInvocation } from '../../cli/invocation.ts';
 import { writeStdout } from '../../process/output.ts';
 import { createStopSignal } from '../../process/signals.ts';
-import { argumentToBytes } from '../../../base/text/quote.ts';
+import { parseOptionalPrefix } from '../../cli/flags/prefix-argument.ts';
 import { type HotKeyCount, HotKeyTracker } from '../../../ops/top/hot-keys.ts';
 import { type ClusterLoad, ClusterLoadSampler } from '../../../ops/top/load-sampler.ts';
 import { TerminalScreen } from './screen.ts';
@@ -68,7 +68,7 @@ export async function runTop(
   );
   try {
     await readings.next();
-    const changing = new ChangeCounter(client, argumentToBytes(inv.flags.string('prefix')));
+    const changing = new ChangeCounter(client, parseOptionalPrefix(inv.flags.string('prefix')));
     if (isatty(1) && !inv.flags.bool('once') && !options.json) return await runLiveView(readings, changing, options);
     await inv.scope.race(sleep(processClock, options.intervalMs));
     const shown = { load: await readings.next(), changes: changing.seen() };

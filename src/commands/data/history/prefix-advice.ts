@@ -1,6 +1,7 @@
 /** Advice for `history` and `undelete` of a name that has no history, because it is really a prefix. */
 import { KV } from '../../../api/gen/methods.ts';
 import { pluralizeCount } from '../../../base/text/plural.ts';
+import { formatPrefix } from '../../../base/text/prefix.ts';
 import { bytesToArgument, quote } from '../../../base/text/quote.ts';
 import { DeletionRuns, RevisionSummarizer, WriteTracker } from '../../../bulk/history/entries.ts';
 import { forEachRetainedChange } from '../../../bulk/history/range-changes.ts';
@@ -22,7 +23,7 @@ export const advisePrefixHistory = (
   prefix: Uint8Array,
   flags: readonly string[] = [],
 ): string =>
-  `${quote(prefix)} is a prefix, not a key: \`${formatFollowUpCommand(inv, 'history', bytesToArgument(prefix), ['--prefix', ...flags])}\` shows its changes, and how to undo them`;
+  `${quote(prefix)} is a prefix, not a key: \`${formatFollowUpCommand(inv, 'history', formatPrefix(bytesToArgument(prefix)), ['--prefix', ...flags])}\` shows its changes, and how to undo them`;
 
 /** Returns undefined if nothing suggests that the name is a prefix. Reads only the newest revisions. */
 export async function adviseIfPrefix(inv: CommandInvocation, name: Uint8Array): Promise<string | undefined> {

@@ -1,6 +1,7 @@
 /** Prints the history of a prefix as it is read, with the commands that undo its large changes. */
 import { pluralizeCount } from '../../../base/text/plural.ts';
-import { argumentToBytes, quote, quoteIfUnprintable } from '../../../base/text/quote.ts';
+import { formatPrefix } from '../../../base/text/prefix.ts';
+import { argumentToBytes, bytesToArgument, quote, quoteIfUnprintable } from '../../../base/text/quote.ts';
 import { quoteShellWord } from '../../../base/text/shell-word.ts';
 import { DeletionOperations, type LargestDeletion } from '../../../bulk/history/deletion-operations.ts';
 import type { HistoryEntry } from '../../../bulk/history/entries.ts';
@@ -113,7 +114,7 @@ class TextPrinter implements EntryPrinter {
     if (isLoop || run.keys === keys) return;
     writeStderr(
       `hint: that leaves out ${pluralizeCount(run.keys - keys, 'key')} that another client may have deleted at about the same time. ` +
-        `To restore all, use the prefix ${quote(this.#limitPrefix(run.prefix))} and --to=${run.from - 1}\n`,
+        `To restore all, use the prefix ${quote(formatPrefix(bytesToArgument(this.#limitPrefix(run.prefix))))} and --to=${run.from - 1}\n`,
     );
   }
 

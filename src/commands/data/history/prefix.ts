@@ -8,7 +8,6 @@ import { forEachRetainedChange } from '../../../bulk/history/range-changes.ts';
 import { etcdHistoryRevisionsMax, isHistoryCostly } from '../../../bulk/key-history.ts';
 import type { CommandInvocation } from '../../cli/invocation.ts';
 import { startProgressIndicator } from '../../cli/terminal/progress.ts';
-import { createNeighbourCheck } from '../../cli/warnings/prefix-warnings.ts';
 import { prefixRange } from '../../kv/key-range.ts';
 import { RevisionInfoFetcher } from '../../kv/revision-info.ts';
 import { writeStderr } from '../../process/output.ts';
@@ -27,7 +26,6 @@ interface PrefixHistory {
   readonly prefix: Uint8Array;
   readonly printer: EntryPrinter;
   readonly buffer: EntryBuffer;
-  readonly checkNeighbour: (key: Uint8Array) => void;
 }
 
 export async function printPrefixHistory(inv: CommandInvocation<HistoryFlags>, prefix: Uint8Array): Promise<void> {
@@ -38,12 +36,12 @@ export async function printPrefixHistory(inv: CommandInvocation<HistoryFlags>, p
     summarizes: printer.summarizes,
     limit: Math.max(0, flags.int('limit')),
   });
-  const history = { inv, prefix, printer, buffer, checkNeighbour: createNeighbourCheck(inv, prefix) };
+  const history = { inv, prefix, printer, buffer };
   await (flags.given('from') ? printFromBackups(history) : printFromCluster(history));
   printer.end();
 }
 
-async function printFromBackups({ inv, prefix, printer, buffer, checkNeighbour }: PrefixHistory): Promise<void> {
+async function printFromBackups({ inv, prefix, printer, buffer }: PrefixHistory): Promise<void> {
   const { forEachBackupChange } = await import('../../backup/backup-key-history.ts');
   const { namespace, flags } = inv;
   const stored = Buffer.concat([namespace, prefix]);
@@ -56,7 +54,6 @@ async function printFromBackups({ inv, prefix, printer, buffer, checkNeighbour }
       const { kv } = (last = change);
       if (kv.modRevision < from || kv.modRevision > to) return;
       const key = kv.key.subarray(namespace.length);
-      checkNeighbour(key);
       if (buffer.add({ ...change, kv: { ...kv, key } })) printer.print(buffer.take());
     },
   });
@@ -67,7 +64,7 @@ async function printFromBackups({ inv, prefix, printer, buffer, checkNeighbour }
     );
 }
 
-async function printFromCluster({ inv, prefix, printer, buffer, checkNeighbour }: PrefixHistory): Promise<void> {
+async function printFromCluster({ inv, prefix, printer, buffer }: PrefixHistory): Promise<void> {
   const { flags, commandTimeoutMs: timeoutMs } = inv;
   const client = await inv.client();
   const range = prefixRange(prefix);
@@ -99,7 +96,6 @@ async function printFromCluster({ inv, prefix, printer, buffer, checkNeighbour }
   const read = (from: number): Promise<number> =>
     forEachRetainedChange(client, range, { from, to, timeoutMs: silenceMs }, (change) => {
       if (showsProgress) meter.update(change.kv.modRevision - from, to - from);
-      checkNeighbour(change.kv.key);
       return buffer.add(change) ? print(buffer.take()) : undefined;
     });
   const limit = flags.int('limit');

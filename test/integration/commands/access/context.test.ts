@@ -173,10 +173,10 @@ describe('commands run with a context', () => {
   });
 
   it('let flags override saved settings, with a notice for --context or on a terminal', async () => {
-    const result = await line(['get', 'ns/k', '--namespace=', '--context=here']);
+    const result = await line(['get', 'ns/k', '--namespace=*', '--context=here']);
     expect(result.stderr).toBe('context here: flags or environment variables override its saved --namespace\n');
-    expect((await line(['get', 'k', '--namespace='])).stderr).toBe('');
-    expect((await line(['get', 'k', '--namespace='], { terminal: true })).stderr).toContain(
+    expect((await line(['get', 'k', '--namespace=*'])).stderr).toBe('');
+    expect((await line(['get', 'k', '--namespace=*'], { terminal: true })).stderr).toContain(
       'override its saved --namespace',
     );
   });

@@ -54,14 +54,6 @@ it('`backup restore` creates a data directory, names the backup, and refuses to 
   expect(await restore(`--data-dir=${dir}`, `--at=${first.time}`)).toMatchObject({ code: 1, stdout: '' });
 });
 
-it('`backup restore` accepts an empty --cluster-id with a warning, if there is only one cluster', async () => {
-  expect(await restore(`--data-dir=${at('any-cluster')}`, '--cluster-id=', key)).toMatchObject({
-    code: 0,
-    stdout: expect.stringContaining(`${further.name} restored to`),
-    stderr: expect.stringMatching(/^Warning: --cluster-id is empty/),
-  });
-});
-
 it('`backup restore` prefers the backup that contains the others to one dated later', async () => {
   expect(await restore(`--data-dir=${at('furthest')}`, key)).toMatchObject({
     code: 0,

@@ -1,6 +1,6 @@
 // Tests empty and negative flag values, as produced by unset variables or wrong calculations, and errors in tsetcd's
 // own flags.
-import { copyFileSync, readdirSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
 import { CliFixture } from '../../../support/command-line.ts';
@@ -23,60 +23,17 @@ it.each(['apply -f base.yaml --filename= --prune app/', 'backup restore --from b
   },
 );
 
-const warned = { code: 0, stderr: expect.stringMatching(/^Warning: --[a-z]+ is empty/) };
-
-it.each(['app/host', 'app/ --dry-run'])(
-  '`apply --prune %s` deletes nothing, and only warns of an empty -f',
-  async (rest) => {
-    expect(await run(`apply -f base.yaml --filename= --prune ${rest}`)).toMatchObject(warned);
-  },
-);
-
-it('`backup prune` refuses an empty --keep only if it would remove a backup', async () => {
-  const prune = 'backup prune --from kept --keep 1y --keep=';
-  await run('backup run --to kept');
-  expect(await run(prune)).toMatchObject(warned);
-  await run('backup run --to kept');
-  expect(await run(prune)).toMatchObject({ code: 128, stderr: expect.stringContaining('would remove 1 backup') });
-  expect(readdirSync(join(dir, 'kept'))).toHaveLength(4);
-});
-
-it('`backup restore` warns of an empty --backup, and names the backup that it uses', async () => {
-  const { name } = JSON.parse((await run('backup run --to named -w json')).stdout);
-  expect(await run('backup restore --from named --backup= --data-dir restored')).toMatchObject({
-    ...warned,
-    stdout: expect.stringContaining(name),
-  });
-});
-
-it('`backup prune` refuses an empty --cluster-id only if the location has several clusters', async () => {
-  const prune = 'backup prune --from shared --keep 7d --cluster-id=';
-  const entry = JSON.parse((await run('backup run --to shared -w json')).stdout);
-  expect(await run(prune)).toMatchObject({ code: 0, stderr: expect.stringMatching(/^Warning: --cluster-id is empty/) });
-  const name = 'etcd-20260102T030405Z-0000000b';
-  copyFileSync(join(dir, 'shared', entry.name), join(dir, `shared/${name}.db`));
-  const other = { ...entry, format: 1, name: `${name}.db`, clusterId: 'b', sum: '' };
-  writeFileSync(join(dir, `shared/${name}.json`), JSON.stringify(other));
-  const files = readdirSync(join(dir, 'shared'));
-  expect(await run(prune)).toMatchObject({ code: 128, stderr: expect.stringContaining('backups of 2 clusters') });
-  expect(readdirSync(join(dir, 'shared'))).toEqual(files);
-});
-
 it.each([
-  ['apply -f base.yaml', '--filename='],
-  ['export app/', '--output='],
-  ['find app/', '--value='],
-  ['get app/host', '--context='],
   ['export app/', '--rev=-1'],
   ['put other v', '--ttl=-5'],
 ])('`%s` gives the same result with %s, and one warning', async (line, flag) => {
   const { stdout } = await run(line);
-  const warning = new RegExp(`^Warning: ${flag.split('=')[0]} is (empty|negative).*\n$`);
+  const warning = new RegExp(`^Warning: ${flag.split('=')[0]} is negative.*\n$`);
   expect(await run(`${line} ${flag}`)).toMatchObject({ code: 0, stdout, stderr: expect.stringMatching(warning) });
 });
 
 it.each([
-  'get app/host --namespace=',
+  'get app/host --namespace=*',
   'get app/host --order= --user=',
   'find app/ --value= --value=db',
   'put other v --ttl=0',

@@ -498,8 +498,8 @@ describe('copy and rename', () => {
     expect(await cli.pairs('two')).toEqual({ two: '1', 'two-old': '1' });
     expect(await cli.fails(['rename', 'two', 'two', '--one'])).toMatchObject({ code: 128 });
     for (const args of [
-      ['a', 'ab'],
-      ['ab', 'a'],
+      ['a*', 'ab*'],
+      ['a/b/', 'a/'],
     ])
       expect(await cli.failure(['copy', ...args])).toEqual(exitsWith(128, 'overlappingPrefixes'));
     for (const args of [['a'], ['a', 'b', 'c'], ['', 'b'], ['a', '']])
@@ -579,7 +579,7 @@ describe('rollback and undelete', () => {
     const then = await cli.put({ other: '1', same: '2' });
     for (const key of ['expired', 'leased', 'other', 'same']) await client.put(key, '2', { lease: faulty.ID });
     await client.revokeLease(expired.ID);
-    expect(await cli.run(['rollback', '', `--to=${then}`])).toMatchObject({
+    expect(await cli.run(['rollback', '*', `--to=${then}`])).toMatchObject({
       code: 0,
       stderr: expect.stringContaining('1 key') as string,
     });
@@ -644,7 +644,7 @@ describe('diff', () => {
     await cli.put({ b: '2' });
     expect((await cli.run(['diff', `--rev=${then}`])).stdout).toBe('+ b\n    + 2\n');
     expect((await cli.run(['diff', `--other-rev=${then}`])).stdout).toBe('- b\n    - 2\n');
-    expect((await cli.run(['diff', '', `--other-endpoints=${cli.member.endpoints.join(',')}`])).code).toBe(0);
+    expect((await cli.run(['diff', '*', `--other-endpoints=${cli.member.endpoints.join(',')}`])).code).toBe(0);
     expect(await cli.failure(['diff', 'a'])).toEqual(exitsWith(128, 'nothingToCompare'));
     expect(await cli.fails(['diff', 'a', 'b', 'c'])).toMatchObject({ code: 128 });
     expect(await cli.failure(['diff', '--rev=-1'])).toEqual(exitsWith(128, 'invalidRevision', '--rev'));

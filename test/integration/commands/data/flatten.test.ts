@@ -98,12 +98,16 @@ describe.each(['import file', 'apply -f file'])('`%s`', (command) => {
     expect(await cli.pairs('s')).toEqual({ 's/outside': '"x"', 's/inside': 'x' });
   });
 
-  it('warns of a target prefix without its slash, and refuses an empty one', async () => {
-    expect(await run(`${command} --to shop`, 'port=1')).toMatchObject({
-      code: 0,
-      stderr: expect.stringContaining('"shopport"'),
-    });
-    expect(await run(`${command} --to=`, 'port=1')).toMatchObject({ code: 128 });
+  it('joins names only if the target prefix ends in a star', async () => {
+    expect(await run(`${command} --to shop`, 'port=1')).toMatchObject({ code: 128 });
+    expect(await run(`${command} --to shop*`, 'port=1')).toMatchObject({ code: 0, stderr: '' });
+    expect(await cli.pairs('shop')).toEqual({ shopport: '1' });
+  });
+
+  it("removes an export's prefix with --to='*'", async () => {
+    await cli.put({ 'old/stripped': '1' });
+    expect(await run(`${command} --to *`, await cli.ok(['export', 'old/']))).toMatchObject({ code: 0, stderr: '' });
+    expect(await cli.pairs('stripped')).toEqual({ stripped: '1' });
   });
 });
 

@@ -28,7 +28,7 @@ const paste = (line: string): Promise<CliResult> => cli.run(line.replace(/^.*?ts
 
 it.each([
   ['app/ --prefix', 24],
-  [' --prefix', 25],
+  ['* --prefix', 25],
   ['db/ --prefix --namespace=app/', 24],
   ['app/ --prefix --since=1h', 24],
   ['app/ --prefix --deletions', 12],
@@ -125,7 +125,7 @@ it('`history --prefix` names the user, but only for keys that the caller may rea
   ])
     await ok(line);
   expect(await changes('app/ --prefix --limit=2 --user=ann:pw')).toMatchObject([{ user: 'ann' }, { user: 'root' }]);
-  expect((await cli.fails(['history', '', '--prefix', '--user=ann:pw'])).error).toContain('permission denied');
+  expect((await cli.fails(['history', '*', '--prefix', '--user=ann:pw'])).error).toContain('permission denied');
   const ann = connect({ endpoints: cli.member.endpoints, username: 'ann', password: 'pw' });
   atTestEnd(() => ann.close());
   const request = { key: utf8Bytes('app/a'), keys: [utf8Bytes('other')], revisions: [14] };

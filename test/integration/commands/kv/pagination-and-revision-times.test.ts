@@ -198,7 +198,7 @@ describe('resolving a time to a revision', () => {
     const text = at.toTimeString().slice(0, 5);
     at.setDate(at.getDate() - 1);
     a.pages[`/revision?at=${at.getTime() / 1000}`] = () => '{"revision":5,"since":"2026-01-01"}';
-    expect(await runCli(['rollback', 'k', `--to=${text}`, `--endpoints=${a.endpoint}`])).toMatchObject({
+    expect(await runCli(['rollback', 'k*', `--to=${text}`, `--endpoints=${a.endpoint}`])).toMatchObject({
       code: 0,
       stderr: `using revision 5, the newest at ${at.toISOString()}\n`,
     });
@@ -206,7 +206,7 @@ describe('resolving a time to a revision', () => {
 
   it('makes `rollback` print when the selected revision was written', async () => {
     a.pages['/revision?ago=600'] = () => '{"revision":5,"written":"2026-01-02T10:00:00.000Z","since":"2026-01-01"}';
-    expect(await runCli(['rollback', 'k', '--to=10m', `--endpoints=${a.endpoint}`])).toMatchObject({
+    expect(await runCli(['rollback', 'k*', '--to=10m', `--endpoints=${a.endpoint}`])).toMatchObject({
       code: 0,
       stderr: 'using revision 5, the newest 10m ago; it was written at 2026-01-02T10:00:00.000Z\n',
     });
