@@ -1,6 +1,6 @@
 // `npm run check -- --quick[=COMMIT]`: lints the changed files, checks the source's types, and runs the changed tests
-// and those at the changed sources' mirrored paths.
-import { readFileSync, statSync } from 'node:fs';
+// and those nearest to the changed sources.
+import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { buildIfStale, buildWorkersIfStale } from '../build.mjs';
 import { top } from '../lib/project.mjs';
@@ -17,13 +17,16 @@ const runNode = (name, args, options) => runStep(name, { argv: [process.execPath
 
 export async function runQuickCheck(commit) {
   const tests = listTestFiles('test').map(({ path }) => path);
-  const plan = planQuickCheck({ changed: listChangedFiles(commit), tests, read });
+  const sources = readdirSync(join(top, 'src'), { recursive: true })
+    .filter((path) => /\.tsx?$/.test(path))
+    .map((path) => `src/${path.replaceAll('\\', '/')}`);
+  const plan = planQuickCheck({ changed: listChangedFiles(commit), tests, sources, read });
   const results = await Promise.all([runStep('npm run --silent typecheck', { buffered: true }), ...lint(plan)]);
   if (plan.tests.length > 0) {
     await (plan.needsBuild ? buildIfStale() : buildWorkersIfStale());
     results.push(await runNode(`tests: ${plan.tests.join(' ')}`, ['scripts/test/tiers.mjs', ...plan.tests]));
   }
-  printNames('No test mirrors these files:', plan.untested);
+  printNames('No test was found for these files:', plan.untested);
   printNames('Changed system tests, which `npm test -- FILE` runs:', plan.systemTests);
   console.log(
     `\nRan ${plan.tests.length} of ${tests.length} test files. Left out: lint of unchanged files, test/tidy.test.ts, ` +

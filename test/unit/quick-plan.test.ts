@@ -8,6 +8,13 @@ const files = {
   'src/wire/port.ts': '',
   'src/wire/listener.ts': '',
   'src/host/workers.ts': "new URL('../../dist/workers/a.cjs')",
+  'src/lease/heap.ts': "import './sift.ts';",
+  'src/lease/sift.ts': '',
+  'src/commands/du.ts': "import { a } from './sizes.ts'; defineCommand({\n  name: 'du',",
+  'src/commands/sizes.ts': '',
+  'test/unit/lease/expiry.test.ts': "import { a } from '../../../src/lease/heap.ts';",
+  'test/integration/commands/data.test.ts': "cli.ok(['du', 'a/'])",
+  'test/integration/commands/other.test.ts': "cli.ok(['dump'])",
   'test/unit/lease/lessor.test.ts': "import '../../support/member.ts';",
   'test/unit/lease/lessor-expiry.test.ts': '',
   'test/unit/lease/lessors.test.ts': '',
@@ -18,7 +25,8 @@ const files = {
   'test/system/drill.test.ts': '',
 };
 const tests = Object.keys(files).filter((path) => path.endsWith('.test.ts'));
-const plan = (...changed) => planQuickCheck({ changed, tests, read: (path) => files[path] });
+const sources = Object.keys(files).filter((path) => path.startsWith('src/'));
+const plan = (...changed) => planQuickCheck({ changed, tests, sources, read: (path) => files[path] });
 
 describe('the quick check', () => {
   it("runs the tests at a source's mirrored path, with their topics", () => {
@@ -29,6 +37,15 @@ describe('the quick check', () => {
     });
   });
 
+  it.each([
+    ['imports it', 'src/lease/heap.ts', 'test/unit/lease/expiry.test.ts'],
+    ['imports its importer', 'src/lease/sift.ts', 'test/unit/lease/expiry.test.ts'],
+    ['runs its command', 'src/commands/du.ts', 'test/integration/commands/data.test.ts'],
+    ["runs its importer's command", 'src/commands/sizes.ts', 'test/integration/commands/data.test.ts'],
+  ])('for a source without a mirrored test, runs the test that %s', (_, source, test) => {
+    expect(plan(source)).toMatchObject({ tests: [test], untested: [] });
+  });
+
   it('runs a changed test, and only names a changed system test', () => {
     expect(plan('test/unit/lease/lessors.test.ts', 'test/system/drill.test.ts')).toMatchObject({
       tests: ['test/unit/lease/lessors.test.ts'],
@@ -36,7 +53,7 @@ describe('the quick check', () => {
     });
   });
 
-  it('names the changed code that no test mirrors', () => {
+  it('names the changed code that no test reaches', () => {
     expect(plan('src/lease/queue.ts', 'test/support/cluster.ts', 'README.md')).toMatchObject({
       tests: [],
       untested: ['src/lease/queue.ts', 'test/support/cluster.ts'],
