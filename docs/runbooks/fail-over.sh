@@ -111,7 +111,7 @@ retry 'the comparison' grep 'in sync' "$work/mirror.log"
 worker a "await jobs.enqueue('one'); await jobs.enqueue('two'); await take();"
 retry 'the warning' grep __app/jobs/taken/ "$work/mirror.log"
 stop mirror
-typed "PREFIX=''"
+typed "PREFIX='*'"
 mirror PRIMARY --force
 retry 'the comparison' grep 'in sync' "$work/mirror.log"
 worker a 'await take();'
