@@ -163,7 +163,7 @@ export const exitCodeMeanings: readonly (readonly [string, string])[] = [
   ['4', 'a value or output format that is not supported'],
   ['5', 'interrupted: the server canceled a watch, or a snapshot could not be saved'],
   ['6', 'a file could not be read or written'],
-  ['75', '`lock --on-lost stop` lost its lock, and stopped its command'],
+  ['75', '`lock` lost its lock, and stopped its command'],
   ['128', 'invalid arguments, or unusable certificate files'],
   ['130, 143', 'terminated by SIGINT or SIGTERM'],
   ['141', 'the program that was reading the output has exited'],

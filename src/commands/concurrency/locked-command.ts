@@ -1,4 +1,4 @@
-/** Runs a command only for as long as a lock is held: `lock --on-lost stop`. */
+/** Runs a command only for as long as a lock is held. */
 import { sleep } from '../../base/sleep.ts';
 import { quote } from '../../base/text/quote.ts';
 import type { Session } from '../../client/concurrency/session.ts';

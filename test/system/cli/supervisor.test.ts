@@ -56,7 +56,7 @@ const models = ['env', 'tini -s --', 'flock --no-fork file'].filter(
   (line) => process.env['TSETCD_FULL'] === '1' && spawnSync(line.split(' ')[0]!, ['--version']).status === 0,
 );
 
-describe.each([...models, 'lock a --on-lost warn', 'register a h:1 --drain 0s', 'exec a/ --restart'])(
+describe.each([...models, 'lock a --on-lost warn', 'register a h:1 --drain 0s', 'exec a/ --min-keys 0 --restart'])(
   'as a wrapper, %s',
   (line) => {
     const words = (script: string, killAfter = '1h'): string[] => [
@@ -111,104 +111,117 @@ describe.each([...models, 'lock a --on-lost warn', 'register a h:1 --drain 0s', 
   },
 );
 
-describe.each(['lock a --on-lost stop --stdin', 'register a h:1 --drain 0s', 'exec a/ --restart'])('%s', (line) => {
-  const start = (script: string, killAfter = '1h') => work.tsetcd(`${line} --kill-after ${killAfter} -- sh -c`, script);
-  const words = (script: string): string[] => [...command, ...line.split(' '), '--', 'sh', '-c', script];
+describe.each(['lock a --on-lost stop --stdin', 'register a h:1 --drain 0s', 'exec a/ --min-keys 0 --restart'])(
+  '%s',
+  (line) => {
+    const start = (script: string, killAfter = '1h') =>
+      work.tsetcd(`${line} --kill-after ${killAfter} -- sh -c`, script);
+    const words = (script: string): string[] => [...command, ...line.split(' '), '--', 'sh', '-c', script];
 
-  it.each([
-    ['SIGTERM', 143],
-    ['SIGHUP', 129],
-    ['SIGQUIT', 131],
-    ['SIGKILL', null],
-  ] as const)('leaves no grandchild after %s', async (signal, status) => {
-    const job = start(`ulimit -c 0; trap 'echo supervised' USR2; sleep 200 & echo ready; wait; wait`);
-    await job.waitForOutput('ready');
-    // A forwarded signal shows that the supervisor has finished starting the command.
-    job.child.kill('SIGUSR2');
-    await job.waitForOutput('supervised');
-    expect(await job.stop(signal)).toBe(status);
-  });
-
-  it.each(['a pipe', 'a terminal'])('leaves no other process group after SIGKILL, on %s', async (where) => {
-    const script = `trap 'kill -KILL $PPID' USR2; timeout 200 sh -c "kill -USR2 $PPID; sleep 200" & wait; wait`;
-    // `cat` exits only when no process holds the pipe open, so a surviving process would make the test time out.
-    const pipeline = ['sh', '-c', '"$@" | cat', 'sh', ...words(script)];
-    expect(await (where === 'a pipe' ? work.start(...pipeline) : startOnTerminal(pipeline)).exit).toBe(0);
-  });
-
-  it('leaves no orphan after SIGKILL during a shutdown', async () => {
-    const job = start(
-      `setsid sh -c 'trap "echo stopping" TERM; echo ready; ${waitForFile('never')}; echo survived' & wait`,
-    );
-    await job.waitForOutput('ready');
-    job.child.kill('SIGTERM');
-    await job.waitForOutput('stopping');
-    await job.stop('SIGKILL');
-    expect(job.output()).not.toContain('survived');
-  });
-
-  it('with --kill-mode=mixed, kills the descendants once the main process has exited', async () => {
-    expect(await start(`trap '' TERM; sleep 200 & exit 7`, '1h --kill-mode=mixed').exit).toBe(7);
-  });
-
-  it.skipIf(!canChangeUser)("names and waits for another user's process", async () => {
-    const script = `${asNobody} sh -c 'echo ready; read x'; true`;
-    const job = work.start(...withoutKill, ...command, ...line.split(' '), '--kill-after=0s', '--', 'sh', '-c', script);
-    await job.waitForOutput('ready');
-    job.child.kill('SIGTERM');
-    await job.waitForOutput('no permission to stop sh (pid');
-    expect(await client.list('a/')).toHaveLength(line.startsWith('lock') ? 1 : 0);
-    job.child.stdin.end();
-    expect(await job.exit).toBe(143);
-  });
-
-  it('kills descendants that ignore SIGTERM, even in their own session', async () => {
-    const job = start(`setsid sh -c 'trap "" TERM; echo ready; sleep 200' & wait`, '100ms');
-    await job.waitForOutput('ready');
-    expect(await job.stop()).toBe(143);
-  });
-
-  it('passes on signals, input and the exit status, and cleans up', async () => {
-    const job = start(`trap 'read status; exit $status' USR1; sleep 200 & echo ready; wait`);
-    job.child.stdin.end('7\n');
-    await job.waitForOutput('ready');
-    expect(await job.stop('SIGUSR1')).toBe(7);
-    await hasKeys(0);
-  });
-
-  it('reports a missing program', async () => {
-    const job = work.tsetcd(`${line} -- no-such-program`);
-    expect(await job.exit).toBe(1);
-    expect(job.output()).toContain('executable file not found');
-  });
-
-  it('lets the command prompt on the terminal, and ends its orphans after Ctrl-C', async () => {
-    const orphan = `(trap '' HUP; trap 'echo ended >orphan; exit' TERM; sleep 200 & echo ready; wait) &`;
-    const terminal = new Terminal(words(`${orphan} read x </dev/tty; echo got $x; wait`), {
-      env: work.env,
-      cwd: work.dir,
+    it.each([
+      ['SIGTERM', 143],
+      ['SIGHUP', 129],
+      ['SIGQUIT', 131],
+      ['SIGKILL', null],
+    ] as const)('leaves no grandchild after %s', async (signal, status) => {
+      const job = start(`ulimit -c 0; trap 'echo supervised' USR2; sleep 200 & echo ready; wait; wait`);
+      await job.waitForOutput('ready');
+      // A forwarded signal shows that the supervisor has finished starting the command.
+      job.child.kill('SIGUSR2');
+      await job.waitForOutput('supervised');
+      expect(await job.stop(signal)).toBe(status);
     });
-    await terminal.waitForOutput('ready');
-    terminal.type('yes\n');
-    await terminal.waitForOutput('got yes');
-    terminal.type('\x03');
-    expect(await terminal.exit).toBe(130);
-    expect(work.read('orphan')).toBe('ended\n');
-  });
 
-  it('passes on SIGQUIT from another process while on a terminal', async () => {
-    const script = `trap 'exit 9' QUIT; sleep 200 & kill -QUIT $PPID; wait`;
-    expect(await new Terminal(words(script), { env: work.env, cwd: work.dir }).exit).toBe(9);
-  });
+    it.each(['a pipe', 'a terminal'])('leaves no other process group after SIGKILL, on %s', async (where) => {
+      const script = `trap 'kill -KILL $PPID' USR2; timeout 200 sh -c "kill -USR2 $PPID; sleep 200" & wait; wait`;
+      // `cat` exits only when no process holds the pipe open, so a surviving process would make the test time out.
+      const pipeline = ['sh', '-c', '"$@" | cat', 'sh', ...words(script)];
+      expect(await (where === 'a pipe' ? work.start(...pipeline) : startOnTerminal(pipeline)).exit).toBe(0);
+    });
 
-  it.skipIf(!canBeInit)('lets the command shut down gracefully as PID 1', async () => {
-    const job = work.start('unshare', ...asInit, ...words(`trap 'exit 9' TERM; echo ready; read x`));
-    await job.waitForOutput('ready');
-    const { pid } = job.child;
-    process.kill(parseInt(readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8')), 'SIGTERM');
-    expect(await job.exit).toBe(9);
-  });
-});
+    it('leaves no orphan after SIGKILL during a shutdown', async () => {
+      const job = start(
+        `setsid sh -c 'trap "echo stopping" TERM; echo ready; ${waitForFile('never')}; echo survived' & wait`,
+      );
+      await job.waitForOutput('ready');
+      job.child.kill('SIGTERM');
+      await job.waitForOutput('stopping');
+      await job.stop('SIGKILL');
+      expect(job.output()).not.toContain('survived');
+    });
+
+    it('with --kill-mode=mixed, kills the descendants once the main process has exited', async () => {
+      expect(await start(`trap '' TERM; sleep 200 & exit 7`, '1h --kill-mode=mixed').exit).toBe(7);
+    });
+
+    it.skipIf(!canChangeUser)("names and waits for another user's process", async () => {
+      const script = `${asNobody} sh -c 'echo ready; read x'; true`;
+      const job = work.start(
+        ...withoutKill,
+        ...command,
+        ...line.split(' '),
+        '--kill-after=0s',
+        '--',
+        'sh',
+        '-c',
+        script,
+      );
+      await job.waitForOutput('ready');
+      job.child.kill('SIGTERM');
+      await job.waitForOutput('no permission to stop sh (pid');
+      expect(await client.list('a/')).toHaveLength(line.startsWith('lock') ? 1 : 0);
+      job.child.stdin.end();
+      expect(await job.exit).toBe(143);
+    });
+
+    it('kills descendants that ignore SIGTERM, even in their own session', async () => {
+      const job = start(`setsid sh -c 'trap "" TERM; echo ready; sleep 200' & wait`, '100ms');
+      await job.waitForOutput('ready');
+      expect(await job.stop()).toBe(143);
+    });
+
+    it('passes on signals, input and the exit status, and cleans up', async () => {
+      const job = start(`trap 'read status; exit $status' USR1; sleep 200 & echo ready; wait`);
+      job.child.stdin.end('7\n');
+      await job.waitForOutput('ready');
+      expect(await job.stop('SIGUSR1')).toBe(7);
+      await hasKeys(0);
+    });
+
+    it('reports a missing program', async () => {
+      const job = work.tsetcd(`${line} -- no-such-program`);
+      expect(await job.exit).toBe(1);
+      expect(job.output()).toContain('executable file not found');
+    });
+
+    it('lets the command prompt on the terminal, and ends its orphans after Ctrl-C', async () => {
+      const orphan = `(trap '' HUP; trap 'echo ended >orphan; exit' TERM; sleep 200 & echo ready; wait) &`;
+      const terminal = new Terminal(words(`${orphan} read x </dev/tty; echo got $x; wait`), {
+        env: work.env,
+        cwd: work.dir,
+      });
+      await terminal.waitForOutput('ready');
+      terminal.type('yes\n');
+      await terminal.waitForOutput('got yes');
+      terminal.type('\x03');
+      expect(await terminal.exit).toBe(130);
+      expect(work.read('orphan')).toBe('ended\n');
+    });
+
+    it('passes on SIGQUIT from another process while on a terminal', async () => {
+      const script = `trap 'exit 9' QUIT; sleep 200 & kill -QUIT $PPID; wait`;
+      expect(await new Terminal(words(script), { env: work.env, cwd: work.dir }).exit).toBe(9);
+    });
+
+    it.skipIf(!canBeInit)('lets the command shut down gracefully as PID 1', async () => {
+      const job = work.start('unshare', ...asInit, ...words(`trap 'exit 9' TERM; echo ready; read x`));
+      await job.waitForOutput('ready');
+      const { pid } = job.child;
+      process.kill(parseInt(readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8')), 'SIGTERM');
+      expect(await job.exit).toBe(9);
+    });
+  },
+);
 
 it('register removes its keys at Ctrl-C, while its command is still shutting down', async () => {
   const script = `trap : INT; echo ready; while [ ! -e go ]; do sleep 0.05; done; exit 7`;
@@ -228,12 +241,46 @@ describe('lock', () => {
   const hold = (flags: string, script = '') =>
     work.tsetcd(`lock a ${flags} -- sh -c`, `${script} echo ready; exec sleep 200`);
 
-  it('stops its command when the lease is revoked', async () => {
-    const job = hold('--on-lost stop');
+  const isRunning = (pid: string): boolean =>
+    spawnSync('ps', ['-o', 'state=', pid.trim()], { encoding: 'utf8' }).stdout.match(/[RSD]/) !== null;
+
+  it('by default, kills its command when it is killed', async () => {
+    const job = hold('--ttl 2', 'echo $$ >pid;');
     await job.waitForOutput('ready');
-    await client.revokeLease((await client.get('a/', { prefix: true })).kvs[0]!.lease);
-    expect(await job.exit).toBe(75);
+    await job.stop('SIGKILL');
+    await until('the command to die', () => !isRunning(work.read('pid')));
   });
+
+  it.each(['nohup', 'setsid'])('by default, leaves a daemon that was started with %s', async (starter) => {
+    const script = `${starter} sh -c '${waitForFile('go')}; echo done >daemon' >/dev/null 2>&1 &`;
+    expect(await work.tsetcd('lock a -- sh -c', script).exit).toBe(0);
+    await hasKeys(0);
+    work.write('go');
+    await until('the daemon', () => work.read('daemon') !== '');
+  });
+
+  it('by default, passes on each stop signal, and holds the lock during the clean-up', async () => {
+    const script = `trap 'echo got HUP' HUP; trap 'echo got TERM' TERM; echo ready; ${waitForFile('go')}; exit 7`;
+    const job = work.tsetcd('lock a -- sh -c', script);
+    await job.waitForOutput('ready');
+    for (const name of ['HUP', 'TERM'] as const) {
+      job.child.kill(`SIG${name}`);
+      await job.waitForOutput(`got ${name}`);
+    }
+    await hasKeys(1);
+    work.write('go');
+    expect(await job.exit).toBe(7);
+  });
+
+  it.each(['--ttl 10', '--kill-after 1s', '--on-lost stop'])(
+    'with %s, stops its command when the lease is revoked',
+    async (flags) => {
+      const job = hold(flags);
+      await job.waitForOutput('ready');
+      await client.revokeLease((await client.get('a/', { prefix: true })).kvs[0]!.lease);
+      expect(await job.exit).toBe(75);
+    },
+  );
 
   it('with --timeout, keeps waiting after SIGUSR1 and after its session has expired', async () => {
     const holder = hold('--on-lost stop');
@@ -287,7 +334,7 @@ describe('lock', () => {
 describe('render --watch', () => {
   const words = (...flags: string[]): string[] => [
     ...command,
-    ...'render a/ --template-file tmpl --to out --watch --settle 0s'.split(' '),
+    ...'render a/ --template-file tmpl --to out --min-keys 0 --watch --settle 0s'.split(' '),
     ...flags,
   ];
   beforeEach(() => work.write('tmpl', '{{.count}}'));

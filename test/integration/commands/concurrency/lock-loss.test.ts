@@ -97,18 +97,17 @@ it('`lock --try` and `--timeout` do not run the command while the lock is held',
   for (const flag of ['--try', '--timeout=1m']) expect(await cli.ok(['lock', flag, 'l', ...command])).toBe('ran\n');
 });
 
-it('`lock` warns when the lock is lost while its command runs', async () => {
+it('`etcdctl lock` lets its command run on after the lock is lost', async () => {
   const running = cli.start(
-    ['lock', 'l', '--', 'sh', '-c', 'echo runs; while [ ! -e "$STOP" ]; do sleep 0.05; done; exit 3'],
-    {
-      env: { PATH: process.env['PATH'], STOP: stop },
-    },
+    ['lock', 'l', '--', 'sh', '-c', 'echo runs; while [ ! -e "$STOP" ]; do sleep 0.05; done; kill -TERM $$'],
+    { program: 'etcdctl', env: { PATH: process.env['PATH'], STOP: stop } },
   );
   await running.waitForOutput('runs');
   await cli.member.client.delete('l/', { prefix: true });
-  await expect
-    .poll(() => running.stderr, { timeout: 30_000 })
-    .toContain('the lock "l" was lost while the command was running');
   writeFileSync(stop, '');
-  expect(await running.done).toMatchObject({ code: 3 });
+  expect(await running.done).toMatchObject({ code: 255, stderr: 'Error: signal: terminated\n' });
+});
+
+it.each(['--timeout=30s', '--try', '--limit=2'])('`lock` refuses its own flag %s after the command', async (flag) => {
+  expect(await cli.failure(['lock', 'l', 'true', flag])).toEqual(exitsWith(128, 'ambiguousFlag', 'put --'));
 });
