@@ -29,7 +29,7 @@ export function readField(parent: FieldValue, name: string): FieldValue {
   if (!(object instanceof Map)) return undefined;
   const found = (object as ReadonlyMap<string, JsonTree>).get(name);
   if (name === 'value' && emptyMessages.has(object)) return new OmittedField(found, emptyMessages.get(object));
-  const fallback = found === undefined ? defaults.get(object)?.get(name) : undefined;
+  const fallback = found === undefined || found === null ? defaults.get(object)?.get(name) : undefined;
   return fallback === undefined ? found : new OmittedField(fallback);
 }
 
@@ -50,12 +50,17 @@ export function resolveTemplateMarks(tree: JsonTree): JsonTree {
     if (typeof content === 'object' && content !== null) storedTexts.set(content, text);
     return content;
   }
+  let omitted: Map<string, JsonTree> | undefined;
   for (const [name, item] of fields) {
     const resolved = resolveTemplateMarks(item);
     if (name === templateMarks.defaults && resolved instanceof Map) defaults.set(fields, resolved);
     else if (name === templateMarks.emptyMessage) emptyMessages.set(fields, resolved);
-    else fields.set(name, resolved);
+    else if (name.startsWith(templateMarks.omittedField)) {
+      (omitted ??= new Map()).set(name.slice(templateMarks.omittedField.length), resolved);
+      fields.delete(name);
+    } else fields.set(name, resolved);
   }
+  if (omitted !== undefined) defaults.set(fields, omitted);
   fields.delete(templateMarks.defaults);
   fields.delete(templateMarks.emptyMessage);
   return fields;

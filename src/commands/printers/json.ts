@@ -14,7 +14,6 @@ import { isValidUtf8 } from '../../base/text/quote.ts';
 import type { OutputFormat, RangeSink, RangeMetadata, ResponseWithMessage } from './response-kinds.ts';
 import { formatUnpaddedHexId } from '../../base/text/hex-id.ts';
 import type { PrintOptions } from './print-options.ts';
-import { hiddenFieldMark } from './hidden-fields.ts';
 
 type Message = Readonly<Record<string, unknown>>;
 
@@ -23,7 +22,7 @@ export interface JsonStyle {
   readonly utf8: boolean;
   /** Ids of members and clusters in hexadecimal, as strings. */
   readonly hexIds: boolean;
-  /** Includes fields with a zero value, and empty lists; `hidden` marks them as in `hidden-fields.ts`. */
+  /** Includes fields with a zero value, and empty lists; `hidden` marks them as `templateMarks.omittedField`. */
   readonly zeroValues?: boolean | 'hidden' | undefined;
   /** Returns JSON to print instead of a key's value; undefined to print the bytes. */
   readonly value?: ((value: Uint8Array) => string | undefined) | undefined;
@@ -33,11 +32,12 @@ export interface JsonStyle {
 
 const defaultJsonStyle: JsonStyle = { utf8: false, hexIds: false };
 
-export function jsonStyleFromOptions({ utf8, decode, zeroValues, reader }: PrintOptions): JsonStyle {
+export function jsonStyleFromOptions({ utf8, decode, reader }: PrintOptions): JsonStyle {
   const value = decode && ((bytes: Uint8Array) => formatDecodedJson(decode(bytes), reader));
   return {
     utf8,
-    zeroValues,
+    // A Go template would print an omitted field as `<no value>`.
+    zeroValues: reader === 'template' && 'hidden',
     hexIds: false,
     value,
     emptyMessage: reader && formatDecodedJson(decode?.emptyMessage, reader),
@@ -91,12 +91,12 @@ function isZero(row: FieldRow, value: unknown): boolean {
 
 /** A field with a zero value; none if the style omits such fields. */
 function zeroField(name: string, json: string, { zeroValues = false }: JsonStyle): string[] {
-  return zeroValues === false ? [] : [`"${zeroValues === 'hidden' ? hiddenFieldMark : ''}${name}":${json}`];
+  return zeroValues === false ? [] : [`"${zeroValues === 'hidden' ? templateMarks.omittedField : ''}${name}":${json}`];
 }
 
 /** An empty list that etcdctl prints as `null`. */
 const nullList = (name: string, { zeroValues }: JsonStyle): string =>
-  zeroValues === 'hidden' ? `null,"${hiddenFieldMark}${name}":[]` : 'null';
+  zeroValues === 'hidden' ? `null,"${templateMarks.omittedField}${name}":[]` : 'null';
 
 /** Formats a message of the wire schema. */
 export function formatMessageJson(typeName: string, message: object, style: JsonStyle = defaultJsonStyle): string {

@@ -2,8 +2,6 @@ import type { DisplayDecoder } from '../../decode/values.ts';
 import type { KeyValueColumn } from './columns.ts';
 
 export interface PrintOptions {
-  /** JSON includes fields with a zero value, for Go templates: see `hidden-fields.ts`. */
-  readonly zeroValues?: false | 'hidden';
   /** The language that reads the JSON, if it is not printed itself. */
   readonly reader?: 'template' | 'jsonpath' | undefined;
   readonly hex: boolean;

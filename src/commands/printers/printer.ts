@@ -1,6 +1,5 @@
 /** Selects the output format, and prints responses in it. */
 import { CommandError, ExitCode } from '../process/exit.ts';
-import { needsHiddenFields } from './hidden-fields.ts';
 import type {
   OutputFormat,
   ResponseKind,
@@ -86,7 +85,7 @@ async function loadFormat(format: string, { pairColumns }: PrintOptions, own: bo
 /** @throws CommandError for an unknown format */
 export async function makePrinter(format: string, given: PrintOptions, own: boolean): Promise<Printer> {
   const reader = /^(?:go-)?(template|jsonpath)=/.exec(format)?.[1] as PrintOptions['reader'];
-  const options: PrintOptions = { ...given, reader, zeroValues: needsHiddenFields(format) && 'hidden' };
+  const options: PrintOptions = { ...given, reader };
   const table = await addValueDecoding(format, (await loadFormat(format, options, own))(options), options);
   // Scripts may depend on etcdctl's exact message, so add the hint only on a terminal.
   const hint =

@@ -5,7 +5,6 @@ import { templateMarkPrefix } from '../../decode/template-marks.ts';
 import { resolveTemplateMarks } from '../../template/decoded-fields.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { BufferedStdout } from '../process/output.ts';
-import { hideMarkedFields } from './hidden-fields.ts';
 import { createJsonLineFormat, formatMessageJson, jsonStyleFromOptions } from './json.ts';
 import { wholeRangePrinter, type OutputFormat, type RangeMetadata, type RangeSink } from './response-kinds.ts';
 import type { OutputTemplate } from '../../template/output-template.ts';
@@ -18,7 +17,7 @@ const bufferedBytesMax = 64 * 1024 * 1024;
 export function templateOutputFormat(options: PrintOptions, rendering: OutputTemplate): OutputFormat {
   const style = { ...jsonStyleFromOptions(options), utf8: true };
   const parse = (json: string): JsonTree => {
-    const tree = options.zeroValues === 'hidden' ? hideMarkedFields(parseJsonTree(json)) : parseJsonTree(json);
+    const tree = parseJsonTree(json);
     return json.includes(templateMarkPrefix) ? resolveTemplateMarks(tree) : tree;
   };
   const terminal = process.stdout.isTTY === true;

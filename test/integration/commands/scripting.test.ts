@@ -166,6 +166,7 @@ it.each([
 
 it.each([
   ['none', '{{if exists . "kvs"}}found{{else}}missing{{end}}', 'missing'],
+  ['none', '{{if eq .count 0}}none{{else}}some{{end}} {{exists . "kvs"}} {{len .kvs}}', 'none false 0'],
   ['app/c', '{{range .kvs}}{{eq .lease nil}}{{end}}', 'true'],
   ['none', '{{range $name, $_ := .}}{{$name}} exists {{end}}{{.count}}', 'header exists 0'],
 ])('a template for `get %s` finds zero fields omitted in %s', async (key, template, expected) => {
