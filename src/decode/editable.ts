@@ -28,7 +28,20 @@ const readOnly = {
   encrypted: "the value is encrypted: change it with 'kubectl edit'",
 } as const;
 
-export function toEditableValue(value: Uint8Array, decoded: DecodedValue): EditableValue {
+/**
+ * @param decoded  undefined if the value is missing, empty or invalid
+ * @param requested  the format that the user has named, which a new or repaired value must have
+ * @returns undefined if the bytes are edited as they are
+ */
+export function toEditableValue(
+  value: Uint8Array,
+  decoded: DecodedValue | undefined,
+  requested = 'auto',
+): EditableValue | undefined {
+  if (decoded === undefined) {
+    if (requested !== 'json' && requested !== 'yaml') return undefined;
+    return verbatimEditable(utf8Text(value), `.${requested}`, requested === 'json' ? validateJson : parseYaml);
+  }
   switch (decoded.form) {
     case 'json':
       return jsonEditable(utf8Text(value));

@@ -3,7 +3,7 @@ import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { KV } from '../../api/gen/methods.ts';
-import { equalBytes, utf8Text } from '../../base/bytes.ts';
+import { bytesToLatin1, equalBytes, utf8Text } from '../../base/bytes.ts';
 import { ProtoDecodeError } from '../../api/proto-io.ts';
 import type { EditableValue } from '../../decode/editable.ts';
 import { stripAddedFinalNewline } from '../../decode/line-end.ts';
@@ -65,9 +65,11 @@ const stripAddedBom = (saved: Uint8Array, before: Uint8Array): Uint8Array =>
 
 /** Converts the edited text to the new value. @throws CommandError */
 function parseEditedValue(changed: Uint8Array, before: Uint8Array, form: EditableValue | undefined): Uint8Array {
-  if (form === undefined) return stripAddedFinalNewline(before, changed);
   const refused = (why: string): CommandError =>
     new CommandError(ExitCode.Error, `nothing was written: ${why}`, { reason: 'editRejected' });
+  if (/^(\r?\n)?$/.test(bytesToLatin1(changed.subarray(0, 3))))
+    throw refused("the file is empty; to store an empty value, run `put KEY ''`");
+  if (form === undefined) return stripAddedFinalNewline(before, changed);
   if (form.readOnly !== undefined) throw refused(form.readOnly);
   if (!isUtf8(changed)) throw refused('your text is not valid UTF-8');
   try {
@@ -86,7 +88,7 @@ export const editCommand = defineCommand({
   namespace: 'applied',
   permission: 'read-then-write',
   about: [
-    "Opens the value in VISUAL, EDITOR or the system's default editor, and writes it back if you changed it. A graphical editor must wait for the file to be closed, as with `EDITOR='code --wait'`. A missing key is created. If the value had no trailing newline, the one that the editor adds is removed.",
+    "Opens the value in VISUAL, EDITOR or the system's default editor, and writes it back if you changed it. A graphical editor must wait for the file to be closed, as with `EDITOR='code --wait'`. A missing key is created, and an emptied file cancels the edit. If the value had no trailing newline, the one that the editor adds is removed, except from a new value of several lines.",
     'If another client changes the key in the meantime, or the editor fails, nothing is written; your text is kept in a file whose path is printed.',
     'With --decode you edit the decoded value: single-line JSON is pretty-printed and compacted again on save, and MessagePack is shown as JSON. Invalid JSON or YAML is not written. Protobuf and Kubernetes objects are read-only.',
   ],
@@ -104,7 +106,8 @@ export const editCommand = defineCommand({
     const [kv] = (await inv.call(KV.range, { key })).kvs;
     const value = kv?.value ?? new Uint8Array(0);
     const decoded = decode?.(value);
-    const form = decoded && (await import('../../decode/editable.ts')).toEditableValue(value, decoded);
+    const form =
+      decode && (await import('../../decode/editable.ts')).toEditableValue(value, decoded, inv.flags.string('decode'));
     const before = form === undefined ? value : Buffer.from(form.text, 'utf8');
     const dir = mkdtempSync(join(tmpdir(), 'tsetcd-edit-'));
     const base = fileNameFor(name);

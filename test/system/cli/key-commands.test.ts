@@ -93,7 +93,7 @@ describe.each(kinds)('CLI extensions against %s', { timeout: 120_000 }, (kind) =
     });
     expect((await tsetcd(['edit', 'conf/app.yaml'], { EDITOR: 'false' })).code).toBe(1);
     expect(await tsetcd(['edit', 'conf/new'], { VISUAL: append, EDITOR: 'false' })).toMatchObject({ code: 0 });
-    expect(await client.getText('conf/new')).toBe('b: 2\n');
+    expect(await client.getText('conf/new')).toBe('b: 2');
     expect(readdirSync(temp.dir).filter((name) => name.startsWith('tsetcd-edit-'))).toEqual([]);
     const slow = editor('slow', `"${launcher}" "${program}" put conf/app.yaml theirs > /dev/null; echo mine > "$1"`);
     const late = await tsetcd(['edit', 'conf/app.yaml'], { EDITOR: slow });

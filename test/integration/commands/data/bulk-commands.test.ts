@@ -823,7 +823,7 @@ describe('edit', () => {
       expect(Buffer.from((await client.get('e/port')).kvs[0]?.value ?? []).toString('latin1')).toBe(changed);
     }
     expect(await edit('echo 9090 > "$1"', 'e/new')).toMatchObject({ code: 0 });
-    expect(await cli.pairs('e/new')).toEqual({ 'e/new': '9090\n' });
+    expect(await cli.pairs('e/new')).toEqual({ 'e/new': '9090' });
   });
 
   it('accepts keys that are not valid file names', async () => {
@@ -847,6 +847,29 @@ describe('edit', () => {
     expect(await cli.pairs('e')).toEqual({ e: 'old' });
     expect(await cli.fails(['edit'])).toMatchObject({ code: 128 });
     expect(await cli.fails(['edit', ''])).toMatchObject({ code: 128 });
+  });
+
+  it.each([
+    { what: 'invalid JSON for a new key', before: {}, text: '[1,]', flags: ['--decode=json'] },
+    { what: 'a failed repair of JSON', before: { 'r/k': '[1' }, text: '[1]]', flags: ['--decode=json'] },
+    { what: 'invalid YAML for an empty value', before: { 'r/k': '' }, text: 'a: [', flags: ['--decode=yaml'] },
+    { what: 'an emptied file', before: { 'r/k': 'old' }, text: '', flags: [] },
+  ])('writes nothing after $what', async ({ before, text, flags }) => {
+    await cli.member.client.delete('r/k');
+    await cli.put(before);
+    const result = await edit(`printf "${text}" > "$1"`, 'r/k', ...flags, jsonErrors);
+    rmSync(join(/^Your text is in (.*)\n/m.exec(result.stderr)![1]!, '..'), { recursive: true });
+    expect(result).toMatchObject({ code: 1, stderr: expect.stringContaining('editRejected') });
+    expect(await cli.pairs('r/k')).toEqual(before);
+  });
+
+  it.each([
+    ['json', '[1]'],
+    ['auto', '[1]]'],
+  ])('with --decode=%s, replaces invalid JSON by %s', async (format, text) => {
+    await cli.put({ 'r/k': '[1' });
+    expect(await edit(`echo "${text}" > "$1"`, 'r/k', `--decode=${format}`)).toMatchObject({ code: 0 });
+    expect(await cli.pairs('r/k')).toEqual({ 'r/k': text });
   });
 
   it('--decode=json pretty-prints for the editor, stores one line, and rejects invalid JSON', async () => {
