@@ -79,6 +79,15 @@ function plainValue(text: string, dialect: EnvDialect, where: string): string {
   );
 }
 
+/** A shell reads `export A=1 B=2` as two variables, and dotenv as one. @throws OperationError */
+function checkSingleExport(line: string, where: string): void {
+  if (/^\s*export\s/.test(line) && /[ \t][A-Za-z_]\w*=/.test(line.slice(line.indexOf('='))))
+    throw invalidInputError(
+      `${where}: this value is ambiguous between .env parsers: write one variable per line, or put the value in single quotes`,
+      'ambiguousValue',
+    );
+}
+
 interface Assignment {
   readonly variable: string;
   /** The quote that opens the value; undefined for an unquoted one. */
@@ -154,7 +163,11 @@ export async function* readDotenvKeyValues(
     if (!isComplete(open)) continue;
     open = undefined;
     const parseValue = quote === undefined ? plainValue : quotedValue;
-    const value = errors.attempt(() => parseValue(texts.join('\n'), dialect, `${name}:${start.number}`));
+    const where = `${name}:${start.number}`;
+    const value = errors.attempt(() => {
+      if (dialect === 'env' && quote === undefined) checkSingleExport(start.text, where);
+      return parseValue(texts.join('\n'), dialect, where);
+    });
     if (value !== undefined) yield { entry: keyValueFromStrings(variable, value), at: line.at, line: start.number };
   }
   if (open !== undefined)

@@ -389,6 +389,7 @@ describe('openKeyValueFile with invalid input', () => {
     ],
     ['a .env line without "="', 'A=1\nB\n', withReason('invalidEnvLine', `${name}:2:`)],
     ['an unquoted $VARIABLE in a .env file', 'A=1\nB=$HOME\n', withReason('ambiguousValue', `${name}:2:`)],
+    ['two variables in one export', 'export A=1 B=2\n', withReason('ambiguousValue', 'one variable per line')],
     ['a space after "=" in a .env file', 'A= 1\n', withReason('ambiguousValue', `${name}:1:`)],
     ['an unknown escape', 'A="\\q"\n', withReason('unknownEscape', '\\q')],
   ])('rejects %s', async (_what, content, error) => {
