@@ -371,13 +371,14 @@ export const commandRows: Readonly<Record<string, Row>> = {
         `--template-file=${file}`,
         `--to=${file}.out`,
         '--reload=cat "$TSETCD_FILE"',
+        '--min-keys=0',
         '--watch',
       ];
     },
     (_, output) => output,
   ),
   'tsetcd exec': relay(
-    ({ name }) => ['exec', `${name}/`, '--restart', '--', 'sh', '-c', 'echo "$A"; sleep 600'],
+    ({ name }) => ['exec', `${name}/`, '--min-keys=0', '--restart', '--', 'sh', '-c', 'echo "$A"; sleep 600'],
     (_, output) => output,
   ),
   'tsetcd watch': relay(

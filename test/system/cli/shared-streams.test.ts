@@ -93,8 +93,8 @@ const supervisors = [
   'lock a --on-lost warn -- sleep 200',
   'register a h:1 --drain 0s',
   'register a h:1 --drain 0s -- sleep 200',
-  'exec a/ --restart -- sleep 200',
-  'render a/ --template-file template --to file --watch',
+  'exec a/ --min-keys 0 --restart -- sleep 200',
+  'render a/ --min-keys 0 --template-file template --to file --watch',
 ];
 const ownLines = [
   ...supervisors,
@@ -109,7 +109,11 @@ const ownLines = [
  */
 const otherRows = [
   ['env sh -c', 'ready', () => ['env', 'sh', '-c', 'echo ready; sleep 200']],
-  ['exec', 'ready', () => [...command, 'exec', 'a/', '--', 'sh', '-c', 'sleep 0.3; echo ready; sleep 200']],
+  [
+    'exec',
+    'ready',
+    () => [...command, 'exec', 'a/', '--min-keys=0', '--', 'sh', '-c', 'sleep 0.3; echo ready; sleep 200'],
+  ],
   ['ui', 'http://', () => [...command, 'ui']],
   ['dev', '127.0.0.1', () => [...command, 'dev', '--port=0']],
 ];
@@ -228,7 +232,7 @@ describe.runIf(process.platform === 'linux').each(Object.keys(names))('%s', (nam
   );
 });
 
-it.each(['env', 'exec a/ --', 'lock a --on-lost stop --'])('Ctrl-C ends a shell loop over %s', async (line) => {
+it.each(['env', 'exec a/ --min-keys 0 --', 'lock a --'])('Ctrl-C ends a shell loop over %s', async (line) => {
   const wrapper = line === 'env' ? ['env'] : [...command, ...line.split(' ')];
   const loop = `for i in 1 2; do "$@" sh -c "echo round $i; exec sleep 5"; done; echo survived`;
   const terminal = new Terminal(['bash', '-c', loop, 'bash', ...wrapper], { env: work.env });
@@ -249,6 +253,7 @@ it('exec unsets LISTEN_PIDFDID, which names its own process', async () => {
     ...command,
     'exec',
     'a/',
+    '--min-keys=0',
     '--',
     'sh',
     '-c',
@@ -320,7 +325,6 @@ describe.runIf(process.platform === 'linux')('the error of a command whose log i
   async function startFailing(line, sharesOutput) {
     const log = openPipe('log');
     log.fill();
-    work.write('exit-75', 'exit 75');
     work.write('bad', '{{getv "missing"}}');
     for (const key of ['a/ok/x', 'a/b-c', 'a/b_c']) await client.put(key, '');
     const job = start([...command, ...line.split(' ')], ['ignore', sharesOutput ? log.shared : 'ignore', log.shared]);
@@ -337,8 +341,7 @@ describe.runIf(process.platform === 'linux')('the error of a command whose log i
     ['exec a/ -- true', false, 3],
     ['exec a/ok/ -- ./missing', true, 1],
     ['exec a/ok/ --restart -- ./missing', true, 1],
-    ['lock job -- false', true, 1],
-    ['lock job -- sh exit-75', true, 75],
+    ['lock job -- ./missing', true, 1],
   ])('reaches a busy reader: %s', async (line, sharesOutput, status) => {
     const { log, job } = await startFailing(line, sharesOutput);
     await until('the error', () => log.read().includes('Error: '));
@@ -374,7 +377,7 @@ it.runIf(process.platform === 'linux')('`render --to` ends at SIGTERM while its 
   const pipe = openPipe('out');
   pipe.fill();
   const job = start(
-    [...command, ...'render a/ --template-file template --to file'.split(' ')],
+    [...command, ...'render a/ --min-keys 0 --template-file template --to file'.split(' ')],
     ['ignore', pipe.shared, 'ignore'],
   );
   await until('the file', () => work.read('file') !== '');

@@ -56,7 +56,7 @@ describe('`tsetcd shell`', { timeout: 120_000 }, () => {
     const terminal = new Terminal([launcher, program, '--endpoints', told.endpoint, 'shell']);
     onTestFinished(() => terminal.end());
     for (const [line, interruptAt] of [
-      ['exec none/ -- true'],
+      ['exec none/ --min-keys 0 -- true'],
       ['put typed', 'Ctrl-C cancels'],
       ['user add somebody', 'Password of somebody'],
       ['get typed --user somebody', 'Password:'],

@@ -37,7 +37,7 @@ const hasKeys = (count: number): Promise<unknown> =>
 
 const fileIs = (name: string, text: string): Promise<void> =>
   expect.poll(() => work.read(name), { timeout: 30_000 }).toBe(text);
-const render = 'render a/ --template-file tmpl --to out';
+const render = 'render a/ --min-keys 0 --template-file tmpl --to out';
 beforeEach(() => work.write('tmpl', '{{range .kvs}}{{base .key}}={{.value}};{{end}}'));
 
 it.each([
