@@ -1,18 +1,17 @@
 import { Permission_Type as PermissionType, type Permission } from '../../api/gen/authpb.ts';
+import { adviseNoNamespace } from '../cli/warnings/namespace-warning.ts';
 import { Auth } from '../../api/gen/methods.ts';
-import { isUnboundedRangeEnd, prefixEnd, equalBytes } from '../../base/bytes.ts';
+import { compareBytes, equalBytes, hasPrefix, isUnboundedRangeEnd, prefixEnd } from '../../base/bytes.ts';
 import { confirmationFlags, confirmAction, confirmWithPreview } from '../cli/terminal/confirm.ts';
 import { badArgsError } from '../process/exit.ts';
 import type { ParsedFlags } from '../cli/flags/flags.ts';
 import { responseWithMessage } from '../printers/response-kinds.ts';
 import { type FlagSpec, defineCommand, type FlagsOf } from '../cli/spec.ts';
-import { argumentToBytes } from '../../base/text/quote.ts';
+import { argumentToBytes, bytesToArgument } from '../../base/text/quote.ts';
 import type { ActionPreview } from '../../ops/action-preview.ts';
 import { writeStderr } from '../process/output.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { quoteShellWord } from '../../base/text/shell-word.ts';
-import type { NamespaceUse } from '../cli/command-tree.ts';
-import { adviseFullKeys } from '../cli/warnings/namespace-warning.ts';
 import { findPermissionMistake } from '../../bulk/auth/permission-checks.ts';
 
 const types: Readonly<Record<string, PermissionType>> = {
@@ -98,14 +97,26 @@ const remove = defineCommand({
   },
 });
 
-/** The warning about `--namespace`, for a command whose keys begin at the argument `keyAt`. */
-function describeFullKeyNames(use: NamespaceUse, keyAt: number): string {
-  const words = use.args.slice(0, keyAt);
-  // From a key onwards would reach beyond the namespace.
-  const advice = use.hasFlag('from-key')
-    ? adviseFullKeys(use, words, [''], ['--prefix'])
-    : adviseFullKeys(use, words, use.args.slice(keyAt), use.hasFlag('prefix') ? ['--prefix'] : []);
-  return `--namespace does not apply to \`${use.command}\`, which takes full key names${advice}`;
+/** Permissions take full key names. @throws CommandError if one reaches keys outside `--namespace` */
+function checkWithinNamespace(
+  inv: CommandInvocation<FlagsOf<typeof spanFlags>>,
+  { key, rangeEnd }: Pick<Permission, 'key' | 'rangeEnd'>,
+): void {
+  inv.readEnvironment();
+  const { namespace, args, flags } = inv;
+  if (namespace.length === 0) return;
+  const endsWithin =
+    rangeEnd.length === 0 || (!isUnboundedRangeEnd(rangeEnd) && compareBytes(rangeEnd, prefixEnd(namespace)) <= 0);
+  if (hasPrefix(key, namespace) && endsWithin) return;
+  const prefix = bytesToArgument(namespace);
+  const toFullName = (name: string): string => (name.startsWith(prefix) ? name : prefix + name);
+  const keys = flags.bool('from-key') ? [prefix] : args.slice(2, 4).map(toFullName);
+  const isPrefix = flags.bool('from-key') || flags.bool('prefix');
+  const words = [...args.slice(0, 2), ...keys, ...(isPrefix ? ['--prefix'] : [])].map((word) => quoteShellWord(word));
+  throw badArgsError(
+    `a permission takes full key names, and this one reaches outside the namespace ${quoteShellWord(prefix)}: use \`role grant-permission ${words.join(' ')}\`, or ${adviseNoNamespace(flags.source('namespace'))}`,
+    'grantOutsideNamespace',
+  );
 }
 
 const get = defineCommand({
@@ -158,8 +169,10 @@ const grant = defineCommand({
   args: '<role> <read|write|readwrite> <key> [endkey]',
   rangeEndArg: 3,
   summary: 'Grant a permission to a role',
-  namespace: (use) => describeFullKeyNames(use, 2),
-  about: ['Grants a permission for one key, the range [key, endkey), a prefix, or all keys starting from a key.'],
+  namespace: 'applied',
+  about: [
+    'Grants a permission for one key, the range [key, endkey), a prefix, or all keys starting from a key. Keys are full names, and must lie within --namespace.',
+  ],
   examples: [
     { command: 'role grant-permission editor readwrite pages/ --prefix', about: 'all keys below pages/' },
     { command: 'role grant-permission viewer read a b', about: 'the keys in [a, b)' },
@@ -173,6 +186,7 @@ const grant = defineCommand({
     const permType = types[type.toUpperCase()];
     if (permType === undefined) throw badArgsError(`invalid permission type: ${type}`);
     const range = permissionRange(inv.flags, key, end);
+    checkWithinNamespace(inv, range);
     if (!(await confirmAction(inv, `let role ${role} ${type.toLowerCase()} ${formatPermissionRange(key, range)}`)))
       return;
     const request = { name: role, perm: { permType, ...range } };
@@ -202,7 +216,6 @@ const revoke = defineCommand({
   args: '<role> <key> [endkey]',
   rangeEndArg: 2,
   summary: 'Revoke a permission from a role',
-  namespace: (use) => describeFullKeyNames(use, 1),
   about: ['Revokes a permission. The key, end key and flags must match those with which it was granted.'],
   examples: [
     { command: 'role revoke-permission editor pages/ --prefix', about: 'as it was granted' },

@@ -1,4 +1,5 @@
 import { waitAtMost } from '../../client/timers.ts';
+import { adviseNoNamespace } from '../cli/warnings/namespace-warning.ts';
 import { protectedContextForFlags } from '../cli/connection/contexts.ts';
 import { findProtectedByMemberUrls } from '../cli/terminal/confirm.ts';
 import { badArgsError, CommandError } from '../process/exit.ts';
@@ -9,7 +10,7 @@ import type { ConsoleContext } from '../../console/protocol.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { defineCommand } from '../cli/spec.ts';
 import { isHttpOrigin } from '../../base/origin.ts';
-import { quoteShellWord } from '../../base/text/shell-word.ts';
+import { quote } from '../../base/text/quote.ts';
 
 /** The console is needed most when its cluster is down, so its start waits only this long for the member list, ms. */
 const memberListWaitMs = 1000;
@@ -20,8 +21,7 @@ export const uiCommand = defineCommand({
   group: 'Utility commands',
   tsetcdOnly: true,
   summary: 'Serve the web console',
-  namespace: ({ namespace }) =>
-    `--namespace does not apply to \`ui\`, which serves all keys that its user may read; to limit it, give a --user with permissions only for ${quoteShellWord(namespace)}`,
+  namespace: 'applied',
   about: [
     "Serves the web console and prints its URL. The console shows keys, their history and live changes, leases, locks, members and users. It uses this command's endpoints, certificates and user. If authentication is enabled and no user is given, it shows a login page.",
     'The URL contains a secret token: anyone who has it gets your permissions. On addresses other than loopback, the console requires TLS and a login as a user of the cluster.',
@@ -63,6 +63,11 @@ export const uiCommand = defineCommand({
   argsMax: 0,
   async run(inv) {
     inv.readEnvironment();
+    if (inv.namespace.length > 0)
+      throw badArgsError(
+        `the console cannot be limited to the namespace ${quote(inv.namespace)}, and serves all keys that its user may read: ${adviseNoNamespace(inv.flags.source('namespace'))}, and give a --user whose permissions limit it`,
+        'namespaceUnsupported',
+      );
     const { flags } = inv;
     const listen = flags.string('listen');
     const address = parseTcpAddress(listen);

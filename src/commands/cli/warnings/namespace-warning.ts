@@ -1,6 +1,7 @@
 /** Decides whether a command must warn that it does not apply `--namespace`. */
 import { quoteShellWord } from '../../../base/text/shell-word.ts';
 import type { NamespaceUse } from '../command-tree.ts';
+import type { SettingSource } from '../connection/connection-settings.ts';
 import { type CommandPath, findTrait, formatCommandPath } from '../spec.ts';
 
 export function describeIgnoredNamespace(path: CommandPath, use: Omit<NamespaceUse, 'command'>): string | undefined {
@@ -17,9 +18,12 @@ export function adviseFullKeys(
   { command, namespace }: NamespaceUse,
   words: readonly string[],
   keys: readonly string[],
-  flags: readonly string[] = [],
 ): string {
   if (keys.every((key) => key.startsWith(namespace))) return '';
-  const line = [...words, ...keys.map((key) => namespace + key), ...flags].map((word) => quoteShellWord(word));
+  const line = [...words, ...keys.map((key) => namespace + key)].map((word) => quoteShellWord(word));
   return `; to stay in the namespace, use \`${command} ${line.join(' ')}\``;
 }
+
+/** How to run a command without its namespace. A flag would conflict with the variable. */
+export const adviseNoNamespace = (source: SettingSource | undefined): string =>
+  source === 'variable' ? 'unset ETCDCTL_NAMESPACE' : "pass --namespace '*'";

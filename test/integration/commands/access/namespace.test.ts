@@ -1,4 +1,4 @@
-// Tests that every command either applies --namespace or warns that it ignores the flag.
+// Tests that every command applies --namespace, refuses it, or warns that it does not apply.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, beforeEach, expect, it } from 'vitest';
@@ -55,6 +55,7 @@ const applying: Record<string, [args: string, output?: string]> = {
  * tests.
  */
 const notRun = ['check datascale', 'check perf', 'grpc-proxy start'];
+const refusing = ['make-mirror', 'role grant-permission', 'ui'];
 const untilStopped = ['elect', 'watch'];
 
 const { dir } = scratch();
@@ -97,7 +98,7 @@ it('all commands outside the table warn', () => {
   const silent = listCommands(clientRootCommand).filter(
     (command) => describeIgnoredNamespace(findPath(command), use) === undefined,
   );
-  expect(silent.sort()).toEqual([...Object.keys(applying), ...notRun].sort());
+  expect(silent.sort()).toEqual([...Object.keys(applying), ...notRun, ...refusing].sort());
 });
 
 it.each(Object.entries(applying))(
@@ -115,18 +116,39 @@ it.each(Object.entries(applying))(
 );
 
 it.each([
-  ['role grant-permission spare read  --prefix', '`role grant-permission spare read shop/ --prefix`'],
-  ['role revoke-permission spare a b', '`role revoke-permission spare shop/a shop/b`'],
   ['diff app/ --other-endpoints $ENDPOINT', '`diff app/ shop/app/`'],
-  ['make-mirror $ENDPOINT --dry-run', '--dest-prefix'],
-  ['ui', '--user'],
   ['snapshot save all.db', 'whole cluster'],
   ['backup run --to backups', 'whole cluster'],
   ['lease list', 'whole cluster'],
 ])('`%s` also warns of an inherited namespace', async (line, advice) => {
   const running = asRoot(line, { ETCDCTL_NAMESPACE: 'shop/' });
-  await (line === 'ui' ? running.waitForOutput('token=') : running.done);
+  await running.done;
   expect(running.stderr.match(/^Warning: --namespace.*/gm)).toEqual([expect.stringContaining(advice)]);
+});
+
+it.each([
+  ['role grant-permission spare read  --prefix', '`role grant-permission spare read shop/ --prefix`'],
+  ['role grant-permission spare read a b', '`role grant-permission spare read shop/a shop/b`'],
+  ['role grant-permission spare read shop/a z', '`role grant-permission spare read shop/a shop/z`'],
+  ['role grant-permission spare read shop/a --from-key', '`role grant-permission spare read shop/ --prefix`'],
+  ['role grant-permission spare read shop --prefix', '`role grant-permission spare read shop/shop --prefix`'],
+  ['make-mirror $ENDPOINT --prefix app/', 'unset ETCDCTL_NAMESPACE, and give --prefix shop/app/'],
+  ['make-mirror $ENDPOINT --sync --dest-prefix copy/', 'give --prefix shop/'],
+  ['make-mirror $ENDPOINT --promote', 'unset ETCDCTL_NAMESPACE'],
+  ['ui', 'unset ETCDCTL_NAMESPACE'],
+])('`%s` is refused in a namespace', async (line, advice) => {
+  const result = await asRoot(line, { ETCDCTL_NAMESPACE: 'shop/' }).done;
+  expect(result).toMatchObject({ code: 128, stderr: expect.stringContaining(advice) });
+  expect((await asRoot('role get spare').done).stdout).toBe('Role spare\nKV Read:\nKV Write:\n');
+});
+
+it.each([
+  'role grant-permission shop read shop/ --prefix --dry-run --namespace=shop/',
+  'role grant-permission shop read shop/a shop/b --dry-run --namespace=shop/',
+  'role grant-permission shop read other/ --prefix --dry-run --namespace=*',
+  'make-mirror $ENDPOINT --dest-prefix copy/ --dry-run --namespace=shop/',
+])('`%s` is accepted without a warning', async (line) => {
+  expect(await asRoot(line).done).toMatchObject({ code: 0, stderr: '' });
 });
 
 it('a command without keys warns of the flag, but not of an inherited namespace', async () => {

@@ -131,7 +131,7 @@ describe('make-mirror', () => {
       await protect(to);
       const words = ['make-mirror', '--prefix=a/', to.member.endpoints[0] ?? ''];
       expect(await from.failure(words, { env })).toEqual(exitsWith(1, 'confirmationRequired', 'prod'));
-      expect(await from.ok([...words, '--dry-run'], { env })).toMatch(
+      expect((await from.run([...words, '--dry-run'], { env })).stdout).toMatch(
         /^would write the keys with the prefix "a\/" of this cluster to /,
       );
       expect((await from.run(words, { env, terminal: true, stdin: 'n\n' })).stderr).toMatch(
