@@ -52,8 +52,8 @@ if [[ -n $context ]]; then
     [[ -n ${!variable-} ]] || export "$variable=${setting#*=}"
   done < <(tsetcd context show "$context" -w simple 2>/dev/null | grep -Ev '^--(endpoints|discovery-srv|protected)')
 fi
-selection=("TSETCD_CONTEXT=$context")
-[[ -z ${ETCDCTL_ENDPOINTS-}${ETCDCTL_DISCOVERY_SRV-} && -n $context ]] || selection+=("ETCDCTL_ENDPOINTS=$all")
+selection=("ETCDCTL_ENDPOINTS=$all")
+[[ -n ${ETCDCTL_ENDPOINTS-}${ETCDCTL_DISCOVERY_SRV-} || -z $context ]] || selection=("TSETCD_CONTEXT=$context")
 unset ETCDCTL_ENDPOINTS ETCDCTL_DISCOVERY_SRV ETCDCTL_CONTEXT TSETCD_CONTEXT
 
 if [[ ${ETCD_LOCK_KEY-} != locks/maintenance/* ]]; then
@@ -72,7 +72,7 @@ for name in tsetcd etcdctl; do
   cat >"$wrappers/$name" <<WRAPPER
 #!$BASH
 for word; do
-  case \$word in --) break ;; --endpoints | --endpoints=*) unset ETCDCTL_ENDPOINTS TSETCD_CONTEXT ;; esac
+  case \$word in --) break ;; --endpoints | --endpoints=*) unset ETCDCTL_ENDPOINTS ;; esac
 done
 exec $(printf %q "$program") "\$@"
 WRAPPER
@@ -88,7 +88,7 @@ done
 for i in "${order[@]}"; do
   if is_leader "${urls[i]}"; then tsetcd move-leader "${ids[(i + 1) % ${#ids[@]}]}" --endpoints "$all"; fi
   echo "Maintaining ${names[i]}"
-  PATH=$wrappers:$PATH TSETCD_CONTEXT=$context ETCDCTL_ENDPOINTS=$all MEMBER_NAME=${names[i]} MEMBER_URL=${urls[i]} "$@" ||
+  PATH=$wrappers:$PATH ETCDCTL_ENDPOINTS=$all MEMBER_NAME=${names[i]} MEMBER_URL=${urls[i]} "$@" ||
     fail "Stopped at ${names[i]}: the command failed."
   wait_until_healthy "after ${names[i]}"
 done

@@ -1,6 +1,7 @@
 import { resolve } from 'node:path';
 import {
   type CliContext,
+  type CliContextsConfig,
   contextFlags,
   updateContextsFile,
   readContexts,
@@ -173,13 +174,18 @@ const use = defineCommand({
   ],
   complete: ['contexts'],
   async run(inv) {
-    await updateContextsFile(inv.program.env, (before) => {
-      const context = inv.args.length === 0 ? undefined : requireContext(before, parseContextName(inv));
+    const { env, shell } = inv.program;
+    const select = (contexts: CliContextsConfig): CliContextsConfig => {
+      const context = inv.args.length === 0 ? undefined : requireContext(contexts, parseContextName(inv));
       if (context !== undefined) checkShellCanUse(inv, context);
-      return { ...before, current: context?.name };
-    });
-    if (inv.program.shell === undefined) warnOfVariables(inv);
-    else await inv.program.shell.useContext(inv.args[0]);
+      return { ...contexts, current: context?.name };
+    };
+    // A script must not redirect the commands in other terminals.
+    if (shell?.isInteractive !== false) await updateContextsFile(env, select);
+    else if (select(readContexts(env)).current === undefined)
+      throw badArgsError('in a script, `context use` switches only this shell, and needs the name of a context');
+    if (shell === undefined) warnOfVariables(inv);
+    else await shell.useContext(inv.args[0]);
   },
 });
 
@@ -283,7 +289,7 @@ export const contextCommand = defineCommand({
   tsetcdOnly: true,
   summary: 'Manage named connection settings',
   about: [
-    'A context is a named set of global flags, stored in XDG_CONFIG_HOME/tsetcd/contexts.json. Command-line flags and ETCDCTL_ variables override it.',
+    'A context is a named set of global flags, stored in XDG_CONFIG_HOME/tsetcd/contexts.json. Command-line flags and ETCDCTL_ variables override it, but beside a named context, ETCDCTL_ENDPOINTS may only select some of its endpoints.',
     'A context caches its auth token until the cluster rejects it, so the password is rarely needed.',
   ],
   commands: [add, list, remove, show, use],

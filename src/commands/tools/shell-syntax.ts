@@ -5,12 +5,13 @@ import { findCommand, flagsForCommand } from '../cli/find-command.ts';
 import { ParsedFlags } from '../cli/flags/flags.ts';
 import type { CliProgram } from '../cli/invocation.ts';
 import { findTrait } from '../cli/spec.ts';
-import { listTypedWords, trimGoWhitespace, unclosedQuoteAt } from '../cli/terminal/words.ts';
+import { findJoinedWords, listTypedWords, trimGoWhitespace, unclosedQuoteAt } from '../cli/terminal/words.ts';
 import { badArgsError } from '../process/exit.ts';
 
 /** The start of a redirection, a pipe or a further command, or a continuation in the middle of a line. */
 const operatorStart = /^(\d*[<>]|[&|;`]|\$\(|\\$)/;
 const markup = /^<[^<>]+>/;
+const hereDocument = /^<<(<|-?['"]?\w*['"]?$)/;
 const limitation = '`shell` has no redirections, pipes or command lists';
 
 /** `put colour #fff` has no comment: only a lone `#` begins one, or a word after a command's key and value. */
@@ -40,13 +41,18 @@ export function removeOwnAssignments(line: string, env: NodeJS.ProcessEnv): stri
 /**
  * Returns a warning if an unquoted word that looks like shell syntax is taken as text.
  * @param words  those of the line, without quotes and the program's name
- * @throws CommandError if such a word would turn one key into a range
+ * @throws CommandError if such a word would turn one key into a range, or a POSIX shell would split the line differently
  */
 export function checkShellSyntax(program: CliProgram, line: string, words: readonly string[]): string | undefined {
   if (words[0] === 'export' && /^[A-Z_][A-Z\d_]*=/.test(words[1] ?? ''))
     return "this is tsetcd's `export` of keys: `shell` sets no variables. To switch the cluster, run `context use`";
-  if (!/[<>&|;`$\\]/.test(line)) return undefined;
+  if (!/[<>&|;`$\\'"]/.test(line)) return undefined;
   const typed = removeComment(listTypedWords(line));
+  checkWordBoundaries(line, typed);
+  if (typed.some((word) => hereDocument.test(word)))
+    throw badArgsError(
+      'nothing was done: `shell` has no here-documents. A command that reads standard input, such as txn, reads the following lines',
+    );
   const operators = typed.filter((word) => operatorStart.test(word));
   const [key, end] = findRange(program, words) ?? [];
   const culprit =
@@ -62,6 +68,20 @@ export function checkShellSyntax(program: CliProgram, line: string, words: reado
     word &&
     `the word that begins with ${quote(operatorStart.exec(word)?.[0] ?? '')} is taken as text, because ${limitation}. If it is text, put it in quotes`
   );
+}
+
+/** @throws CommandError if one key would become two words, and so a range, or a key and a value */
+function checkWordBoundaries(line: string, typed: readonly string[]): void {
+  // In `put k C:\tmp\ --lease 1`, the backslash ends a value.
+  const isFlagAfterBackslash = (i: number): boolean =>
+    /\\$/.test(typed[i - 1] ?? '') && /^--?[a-z]/.test(typed[i] ?? '');
+  const at = findJoinedWords(line).find((i) => i < typed.length && typed[i - 1] !== '\\' && !isFlagAfterBackslash(i));
+  // The words may be secrets.
+  if (at !== undefined)
+    throw badArgsError(
+      `nothing was done: words ${at} and ${at + 1} would be one word in a POSIX shell. Put each whole word in one pair of quotes, as in 'app/my key', with spaces between words`,
+      'joinedWords',
+    );
 }
 
 /**

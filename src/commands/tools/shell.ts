@@ -1,4 +1,4 @@
-import { canceledError, CommandError, ExitCode, exitCodeFor } from '../process/exit.ts';
+import { CommandError, ExitCode, exitCodeFor } from '../process/exit.ts';
 import { CommandInvocation, type CliProgram, type EnclosingShell } from '../cli/invocation.ts';
 import type { LineCompleter, LineEditorInput } from '../cli/terminal/line-editor.ts';
 import { writeStderr, stdin, writeStdout, writeWarning } from '../process/output.ts';
@@ -17,7 +17,7 @@ import { checkShellSyntax, cutContinuation, removeOwnAssignments } from './shell
 import { OperationError } from '../../base/operation-error.ts';
 import { raiseSignal } from '../../host/platform/signals.ts';
 import type { Client } from '../../client/client.ts';
-import { selectedContextName } from '../cli/connection/apply-context.ts';
+import { namedContext, selectedContextName } from '../cli/connection/apply-context.ts';
 import type { Settings } from '../cli/connection/connection-settings.ts';
 import { ParsedFlags } from '../cli/flags/flags.ts';
 import type { DenialSlot } from '../cli/errors/denial.ts';
@@ -28,6 +28,7 @@ const joinedLinesMax = 1000;
 /** The settings and the connection that the lines of a shell share. */
 class ShellSession implements EnclosingShell {
   readonly isInteractive: boolean;
+  isContextNamed: boolean;
   /** The global flags on the shell's own command line. */
   readonly #typed: Settings;
   #inv: CommandInvocation;
@@ -36,6 +37,8 @@ class ShellSession implements EnclosingShell {
     this.isInteractive = isInteractive;
     this.#typed = inv.flags.settings(inv.program.globals.filter(({ name }) => name !== 'context'));
     this.#inv = inv;
+    inv.readEnvironment();
+    this.isContextNamed = namedContext(inv.flags.settings(inv.program.globals), inv.program.env) !== undefined;
   }
 
   get flags(): ParsedFlags {
@@ -60,6 +63,7 @@ class ShellSession implements EnclosingShell {
     // Even if the login fails, the following lines must not reach the previous cluster.
     this.close();
     this.#inv = next;
+    this.isContextNamed = false;
     await next.client();
   }
 
@@ -92,8 +96,8 @@ async function readCommand(readLine: (isFirst: boolean) => Promise<LineEditorInp
 
 interface LineObserver {
   onCommand(words: readonly string[]): void;
-  /** Called after a command that Ctrl-C has stopped. */
-  onInterrupt(): Promise<void>;
+  /** Called after a line that has failed, or that Ctrl-C has stopped. */
+  onFailure(): Promise<void>;
 }
 
 /** Runs one line; returns undefined when the user wants to leave. */
@@ -106,24 +110,21 @@ async function runLine(program: CliProgram, line: string, observer?: LineObserve
     const unclosed = unclosedQuoteAt(text, 'shell');
     if (unclosed >= 0 && !/\s#/.test(text.slice(0, unclosed)))
       throw new CommandError(ExitCode.InvalidInput, `the quote in column ${unclosed + 1} is not closed`);
+    if (words[0] === 'shell') throw new CommandError(ExitCode.Error, 'already in a shell');
     const warning = checkShellSyntax(program, text, words);
     if (warning !== undefined) writeWarning(warning);
   } catch (error) {
     if (!(error instanceof OperationError)) throw error;
     writeStderr(`Error: ${error.message}\n`);
+    await observer?.onFailure();
     return exitCodeFor(error);
   }
   const [first] = words;
   if (first === undefined) return ExitCode.Success;
   if (first === 'exit' || first === 'quit') return undefined;
-  if (first === 'shell') {
-    writeStderr('Error: already in a shell\n');
-    return ExitCode.Error;
-  }
   observer?.onCommand(words);
   const code = await runCommandTree(program, words);
-  // At a password prompt, Ctrl-C is a key and not a signal.
-  if (wasInterrupted() || code === exitCodeFor(canceledError())) await observer?.onInterrupt();
+  if (code !== ExitCode.Success || wasInterrupted()) await observer?.onFailure();
   removeSignalHandlers();
   if (wasTerminated()) raiseSignal('SIGTERM');
   return code;
@@ -170,8 +171,8 @@ async function runInteractiveShell(shell: ShellSession, program: CliProgram): Pr
           onCommand(words) {
             if (isFreeOfSecrets(program, words)) history?.add(input.text);
           },
-          async onInterrupt() {
-            if (!lineEditor.hasTypedAhead) return;
+          async onFailure() {
+            if (!(await lineEditor.hasTypedAhead())) return;
             await lineEditor.discardTypedAhead();
             writeStderr('The remaining lines were not run.\n');
           },
@@ -197,10 +198,10 @@ export const shellCommand = defineCommand({
   stdin: /^\s*(#|$|\S+\s+\S)/,
   namespace: 'applied',
   about: [
-    "Reads one command per line and runs them over one connection. At a terminal, Tab completes commands and keys, and Ctrl-R searches the history. In a pipe, the shell exits at the first failure, with that command's exit status.",
-    'Global flags given to the shell, such as --endpoints, --user or --write-out, apply to every line; a line can override them. `context use` switches the shell to another cluster, and the prompt names the context.',
+    "Reads one command per line and runs them over one connection. At a terminal, Tab completes commands and keys, and Ctrl-R searches the history. A failed command drops the rest of a paste. In a pipe, it ends the shell, with that command's exit status.",
+    'Global flags given to the shell, such as --endpoints, --user or --write-out, apply to every line; a line can override them. `context use` switches the shell to another cluster, and the prompt names the context. In a pipe, it does not change the current context of other commands.',
     'The last 1,000 commands are saved in ~/.local/state/tsetcd/history, or under XDG_STATE_HOME; TSETCD_HISTORY=0 switches that off. Lines that begin with a space, or may hold a value or a password, are not saved.',
-    'Words are separated by spaces and grouped by quotes, as in txn; the quotes of --flag="a b" are removed, as in a POSIX shell. A line that starts with # is a comment, and a leading `tsetcd` or `etcdctl` is ignored. Extra arguments to put and get are an error. A command that reads standard input, such as txn, reads the following lines. Ctrl-C cancels the running command and drops the lines that are still queued; `exit` or the end of input quits the shell.',
+    'Words are separated by spaces and grouped by quotes, as in txn; the quotes of --flag="a b" are removed, as in a POSIX shell. Other parts that such a shell would join into one word are refused: quote the whole word. A line that starts with # is a comment, and a leading `tsetcd` or `etcdctl` is ignored. Extra arguments to put and get are an error. A command that reads standard input, such as txn, reads the following lines. Ctrl-C cancels the running command and drops the lines that are still queued; `exit` or the end of input quits the shell.',
     'A lone backslash at the end of a line continues it. There are no variables, redirections, pipes or command lists: an unquoted word that looks like a redirection, a pipe or a further command is refused as the end of a range, and gets a warning elsewhere.',
   ],
   examples: [

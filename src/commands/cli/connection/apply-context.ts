@@ -10,7 +10,7 @@ import {
   type MergedSettings,
   type Settings,
 } from './connection-settings.ts';
-import { readContexts, requireContext, type CliContext } from './contexts.ts';
+import { normalizeEndpoint, readContexts, requireContext, type CliContext } from './contexts.ts';
 import { envVariableForFlag } from '../flags/environment.ts';
 import { FlagError } from '../flags/flag-errors.ts';
 import type { ParsedFlags } from '../flags/flags.ts';
@@ -63,6 +63,20 @@ export function announceOverrides(
     writeStderr(`context ${context.name}: flags or environment variables override its saved ${names.join(', ')}\n`);
 }
 
+/** Whether the given settings select only endpoints, or the SRV domain, that are among the saved ones. */
+export function selectsSavedCluster(given: Settings, saved: (name: string) => string | undefined): boolean {
+  const isSameEndpoint = (endpoint: string, other: string): boolean =>
+    normalizeEndpoint(endpoint) === normalizeEndpoint(other) &&
+    !(endpoint.startsWith('http:') && other.startsWith('https:'));
+  return clusterSettings.every((name) =>
+    (given.get(name)?.value.split(',') ?? []).every((endpoint) =>
+      saved(name)
+        ?.split(',')
+        .some((other) => isSameEndpoint(endpoint, other)),
+    ),
+  );
+}
+
 /** @throws CommandError */
 export function applyContextToFlags(flags: ParsedFlags, globals: readonly FlagSpec[], env: NodeJS.ProcessEnv): void {
   const given = flags.settings(globals);
@@ -70,6 +84,12 @@ export function applyContextToFlags(flags: ParsedFlags, globals: readonly FlagSp
   const resolved = resolveSettings(given, named, env);
   const { context } = resolved;
   if (context === undefined) return;
+  const variable = clusterSettings.find((name) => given.get(name)?.source === 'variable');
+  if (named !== undefined && variable !== undefined && !selectsSavedCluster(given, (name) => context.flags.get(name)))
+    throw badArgsError(
+      `${envVariableForFlag(variable)} names other endpoints than context ${named}: unset that variable, or pass --${variable} in its place`,
+      'contextBesideEndpoints',
+    );
   // Many scripts are unaware of the current context, so their flags override it silently.
   announceOverrides(resolved, named !== undefined || isatty(2));
   if (resolved.isBypassed) return;

@@ -237,7 +237,7 @@ export function requireContext(contexts: CliContextsConfig, name: string): CliCo
 }
 
 /** Normalizes an endpoint for comparison: lowercase, without an HTTP scheme or trailing slashes. */
-const normalizeEndpoint = (endpoint: string): string =>
+export const normalizeEndpoint = (endpoint: string): string =>
   endpoint
     .trim()
     .replace(/^https?:\/\//, '')

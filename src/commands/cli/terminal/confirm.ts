@@ -27,7 +27,7 @@ export const confirmationFlags = [
   {
     name: 'confirm',
     type: 'bool',
-    usage: 'on a terminal, show what would happen and ask for confirmation (also TSETCD_CONFIRM=1)',
+    usage: 'show what would happen and ask for confirmation; TSETCD_CONFIRM=1 does so on a terminal',
     tsetcdOnly: true,
   },
   { name: 'yes', type: 'bool', usage: 'do not ask for confirmation, even in a protected context', tsetcdOnly: true },
@@ -92,7 +92,7 @@ export async function requiredConfirmationPrompt(
     return protectedContextForFlags(flags, program.env) ?? (offline ? undefined : await findProtectedByMemberUrls(inv));
   };
   const cluster = weight === 'small' ? undefined : await named();
-  const isRequested = isConfirmationRequested(inv);
+  const isRequested = flags.bool('confirm') || isConfirmationRequested(inv);
   if (cluster === undefined && !isRequested && !(weight === 'large' && canAskForConfirmation(inv))) return undefined;
   requireTerminal(inv, cluster === undefined ? '' : `cluster ${cluster} is protected, and `);
   return cluster === undefined ? 'Continue?' : `Continue on ${cluster}?`;
@@ -100,7 +100,7 @@ export async function requiredConfirmationPrompt(
 
 type MayConfirm = CommandInvocation<{ yes: 'bool'; confirm?: 'bool' }>;
 
-/** The request counts only where a person can see the question, so that it cannot stop a scheduled job. */
+/** Whether a person has asked for the question, and can see it. The variable must not stop a scheduled job. */
 const isConfirmationRequested = ({ flags, program }: MayConfirm): boolean =>
   flags.bool('confirm') ? isatty(2) || isForegroundInput() : isatty(2) && program.env['TSETCD_CONFIRM'] === '1';
 

@@ -9,6 +9,8 @@ export type Keystroke = Key | string | null;
 const queuedMax = 10_000;
 /** A paste counts as complete after this long without input, ms. Over a network, it arrives in parts. */
 const pastePauseMs = 500;
+/** How long it may take to read the keys that the terminal has buffered while a command ran, ms. */
+const bufferedInputMs = 20;
 /** So many keys in one read are a part of a paste, even without the terminal's markers. */
 const pastedKeysMin = 256;
 /** A line feed this soon after a carriage return belongs to the same line end, ms. */
@@ -54,13 +56,17 @@ export class Keyboard {
     this.#input.resume();
   }
 
-  get hasWaitingKeys(): boolean {
-    return this.#queue.length > 0 || this.#input.readableLength > 0;
-  }
-
   async next(): Promise<Keystroke> {
     while (this.#queue.length === 0 && !this.#input.readableEnded) await this.#waitForInput();
     return this.#queue.shift() ?? null;
+  }
+
+  /** Whether keys were typed or pasted before their prompt. */
+  async hasWaitingKeys(): Promise<boolean> {
+    // A password prompt may have read the key that woke this turn of the event loop. Reading it again could block.
+    await new Promise((resolve) => setImmediate(resolve));
+    if (this.#queue.length === 0) await this.#waitForInput(bufferedInputMs);
+    return this.#queue.length > 0 || this.#isPasting;
   }
 
   /** Drops the waiting keys and those that are still arriving, except for a cancellation. */
@@ -69,16 +75,20 @@ export class Keyboard {
     do {
       for (let key = this.#queue.shift(); key !== undefined; key = this.#queue.shift())
         if (isControlKey(key, 'c') || isControlKey(key, 'd')) cancellation ??= key;
-      const timer = setTimeout(() => this.#wake?.(), pastePauseMs);
-      await this.#waitForInput();
-      clearTimeout(timer);
+      await this.#waitForInput(pastePauseMs);
     } while (this.#queue.length > 0);
     if (cancellation !== undefined) this.#queue.push(cancellation);
   }
 
-  #waitForInput(): Promise<void> {
+  async #waitForInput(timeoutMs?: number): Promise<void> {
     this.#input.resume();
-    return new Promise((resolve) => (this.#wake = resolve));
+    let timer: NodeJS.Timeout | undefined;
+    await new Promise<void>((resolve) => {
+      this.#wake = resolve;
+      // On a busy machine, the timer is due before the terminal has been polled.
+      if (timeoutMs !== undefined) timer = setTimeout(() => setImmediate(resolve), timeoutMs);
+    });
+    clearTimeout(timer);
   }
 
   readonly #onEnd = (): void => this.#wake?.();

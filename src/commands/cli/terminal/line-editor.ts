@@ -154,8 +154,8 @@ class LineEditor {
     this.#history = [...new Set([...lines.toReversed(), ...this.#history])].slice(0, historyLinesMax);
   }
 
-  get hasTypedAhead(): boolean {
-    return this.#keyboard?.hasWaitingKeys === true;
+  hasTypedAhead(): Promise<boolean> {
+    return this.#take().hasWaitingKeys();
   }
 
   /** Drops all text that was typed or pasted before its prompt, including the part that is still arriving. */

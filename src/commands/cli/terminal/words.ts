@@ -73,6 +73,33 @@ function unquotePosixWord(word: string): string {
 /** The words of a line of `shell` as they were typed, with their quotes. @throws CommandError */
 export const listTypedWords = (line: string): string[] => matchWords(line, 'shell').map(([word]) => word);
 
+/**
+ * Finds the words of a line of `shell` that continue the previous word in a POSIX shell, as in `"app/"old`, `a\ b` and
+ * `app/"a b"`. Returns their positions among the words. @throws CommandError
+ */
+export function findJoinedWords(line: string): number[] {
+  const found = matchWords(line, 'shell');
+  const joined: number[] = [];
+  /** Those inside the open quote. They count only if it is closed, since `it's` is a word here. */
+  let quoted: number[] = [];
+  let openQuote = '';
+  let at = 0;
+  for (const [i, { 0: word, index }] of found.entries()) {
+    if (i > 0 && at >= index) joined.push(i);
+    else if (openQuote !== '') quoted.push(i);
+    for (at = Math.max(at, index); at < index + word.length; at++) {
+      const char = line.charAt(at);
+      if (char === '\\' && openQuote !== "'") at++;
+      else if (openQuote === '' && (char === '"' || char === "'")) openQuote = char;
+      else if (char === openQuote) {
+        for (const position of quoted) joined.push(position);
+        [openQuote, quoted] = ['', []];
+      }
+    }
+  }
+  return joined;
+}
+
 /** The index at which each word of `splitLineIntoWords` begins. */
 export function wordStartOffsets(line: string): number[] {
   return matchWords(line, 'txn').map((match) => match.index);

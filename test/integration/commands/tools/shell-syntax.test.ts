@@ -27,6 +27,25 @@ it.each([
   expect(await cli.pairs('')).toEqual(initial);
 });
 
+it.each([
+  String.raw`del --range /\ z`,
+  'del --range "/"z',
+  `del --range '/'"z"`,
+  'del --range /"a z"',
+  `del --range /'a y' --prev-kv`,
+  'put "/a"b',
+  String.raw`put /a\ b`,
+  'role grant-permission r read "/"z',
+])('`%s` is refused, since a POSIX shell reads fewer words', async (line) => {
+  expect(await shell(line)).toMatchObject({ code: 128, stderr: expect.stringContaining('one word in a POSIX shell') });
+  expect(await cli.pairs('')).toEqual(initial);
+});
+
+it.each(["put /a <<'EOF'\ndel /b\nEOF", 'put /a <<<text'])('the here-document %j is refused', async (lines) => {
+  expect(await shell(lines)).toMatchObject({ code: 128, stderr: expect.stringContaining('no here-documents') });
+  expect(await cli.pairs('')).toEqual(initial);
+});
+
 it.each(['\n', '\r\n', ' \n'])('a lone backslash before %j continues the line', async (end) => {
   expect(await shell(`etcdctl \\${end}del /a \\${end}  --prev-kv`)).toMatchObject({ code: 0, stdout: '1\n/a\n1\n' });
 });
@@ -46,6 +65,12 @@ it.each([
   ['put k #fff', '#fff'],
   ['put k #fff \\\n--prev-kv', '#fff'],
   ['put k C:\\tmp\\', 'C:\\tmp\\'],
+  ['put k C:\\tmp\\ --prev-kv', 'C:\\tmp\\'],
+  [`put 'k' "v"`, 'v'],
+  [String.raw`put k 'it'\''s'`, "it's"],
+  ["put k it's", "it's"],
+  ['put k {"a":"b"}', '{"a":"b"}'],
+  ['put k v # "a"b', 'v'],
   ["put k '\\'", '\\'],
   ['put k "> a | b"', '> a | b'],
   ['put k v # a > b \\', 'v'],
