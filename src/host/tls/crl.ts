@@ -39,7 +39,10 @@ export function parseRevokedSerials(file: Uint8Array): ReadonlySet<string> {
   return revoked;
 }
 
-export function isRevoked(revoked: ReadonlySet<string>, { serialNumber, raw }: X509Certificate): boolean {
+/** What a revocation list needs to know of a certificate. */
+export type CertificateIdentity = Pick<X509Certificate, 'serialNumber' | 'raw'>;
+
+export function isRevoked(revoked: ReadonlySet<string>, { serialNumber, raw }: CertificateIdentity): boolean {
   const serial = normalizeCertSerial(serialNumber);
   if (revoked.has(serial)) return true;
   if (!revoked.has(`${serial} ${someIssuer}`)) return false;

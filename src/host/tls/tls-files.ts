@@ -1,13 +1,11 @@
 /**
- * Certificates, keys, CAs and revocation lists in files that may change at any time. Each handshake checks whether they
+ * Certificates, keys and CAs in files that may change at any time. Each handshake checks whether they
  * have changed (one `stat` each, a few µs) and uses the current ones, without a restart or closed connections. If the
- * new files are unusable, for example because a certificate's key is not written yet, the previous ones stay in use. If
- * a revocation list is unreadable, all connections are refused.
+ * new files are unusable, for example because a certificate's key is not written yet, the previous ones stay in use.
  */
-import { errnoText } from '../../base/text/errno-text.ts';
 import { constants, createHash, createPrivateKey, X509Certificate } from 'node:crypto';
 import { type LookupAddress, promises as dns } from 'node:dns';
-import { existsSync, readFileSync, statSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { isIP, type LookupFunction } from 'node:net';
 import {
   type ConnectionOptions,
@@ -41,7 +39,8 @@ import { keyUsageLimitText, type LoadedCertificate, type TlsInfo } from '../../b
 import { hostsFilePath } from '../platform/paths.ts';
 import { resolverCachesAnswers } from '../platform/runtime.ts';
 import { TlsFilesError } from './tls-files-error.ts';
-import { crlBytesMax, isRevoked, normalizeCertSerial, parseRevokedSerials } from './crl.ts';
+import { readTlsFile, statFingerprint } from './changing-files.ts';
+import { RevocationFile } from './revocation-file.ts';
 import { parsePemCertificates } from '../../base/text/pem-certificates.ts';
 import { checkCipherSuites } from './cipher-suites.ts';
 import {
@@ -50,21 +49,10 @@ import {
   checkMemberIdentity,
   isVerifiedByRuntime,
 } from '../platform/certificate-rules.ts';
-import { readRenewableFile } from '../platform/read-renewable.ts';
 import { reverseAtOtherServers } from '../platform/name-servers.ts';
 
-/**
- * A file modified less than this many ms ago is read again at the next check, since a second change might leave its
- * timestamp unchanged. File system timestamps have a resolution of 4 ms or more.
- */
-const racyMs = 100;
 /** Maximum size of a certificate, key or CA file. A system's complete CA bundle has 250 KB. */
 const pemBytesMax = 4 * 1024 * 1024;
-/**
- * Maximum number of certificates of one peer that are examined. OpenSSL verifies chains of up to
- * 100.
- */
-const chainMax = 100;
 
 export interface TlsFilesOptions extends TlsInfo {
   /** OpenSSL's cipher list. */
@@ -104,12 +92,12 @@ export class TlsFiles {
   #material: LoadedTlsFiles;
   /** The last logged error, so that it is not repeated at each handshake. */
   #failure = '';
-  #crlStamp = '';
-  #revoked: ReadonlySet<string> = new Set();
+  readonly #revocations: RevocationFile | undefined;
 
   /** Reads the files. @throws TlsFilesError with etcd's message */
   constructor(options: TlsFilesOptions) {
     this.#options = options;
+    this.#revocations = options.crlFile === '' ? undefined : new RevocationFile(options.crlFile, options.log);
     this.#requiresClientCert = options.clientCertAuth || options.trustedCaFile !== '';
     const { certFile, keyFile, clientCertFile, clientKeyFile, trustedCaFile, allowedCommonNames, allowedHostnames } =
       options;
@@ -187,7 +175,7 @@ export class TlsFiles {
       if (wrong !== undefined) return `tls: failed to verify certificate: ${wrong}`;
     }
     if (certificate !== undefined && !this.#hasAllowedName(common, certificate)) return notAllowed;
-    return this.#revocation(certificate);
+    return certificate && this.#revocations?.admit(socket, certificate);
   }
 
   /** The certificates, with their chains, and the CAs that the next connection would use. */
@@ -285,7 +273,7 @@ export class TlsFiles {
     if (wrong !== undefined) return `tls: failed to verify certificate: ${wrong}`;
     const common = allowedCommonNames.length > 0 ? readCommonName(socket) : '';
     if (!this.#hasAllowedName(common, certificate)) return notAllowed;
-    const revoked = this.#revocation(certificate);
+    const revoked = this.#revocations?.admit(socket, certificate);
     if (revoked !== undefined || sanLookup === undefined) return revoked;
     return sanMismatch(certificate, socket.remoteAddress, sanLookup);
   }
@@ -311,27 +299,6 @@ export class TlsFiles {
     if (allowedCommonNames.length > 0 && !allowedCommonNames.includes(common)) return false;
     return allowedHostnames.length === 0 || allowedHostnames.some((n) => isCertValidForHost(certificate, parseHost(n)));
   }
-
-  #revocation(certificate: X509Certificate | undefined): string | undefined {
-    const { crlFile } = this.#options;
-    if (crlFile === '' || certificate === undefined) return undefined;
-    try {
-      const stamp = statFingerprint([crlFile]);
-      if (stamp === '' || stamp !== this.#crlStamp) {
-        this.#crlStamp = '';
-        this.#revoked = parseRevokedSerials(readFile(crlFile, crlBytesMax));
-        this.#crlStamp = stamp;
-      }
-    } catch (error) {
-      return (error as Error).message;
-    }
-    let at: X509Certificate | undefined = certificate;
-    for (let i = 0; at !== undefined && i < chainMax; i++, at = at.issuerCertificate) {
-      const serial = normalizeCertSerial(at.serialNumber);
-      if (isRevoked(this.#revoked, at)) return `transport: certificate serial ${BigInt(`0x${serial}`)} revoked`;
-    }
-    return undefined;
-  }
 }
 
 function describeCertificates(
@@ -351,37 +318,8 @@ function describeCertificates(
 
 const notAllowed = 'client certificate authentication failed';
 
-/**
- * A fingerprint of the files' identities and timestamps; empty when a file is missing, or was modified so recently that
- * another change might go unnoticed.
- */
-function statFingerprint(paths: readonly string[]): string {
-  let stamp = '';
-  const fresh = Date.now() - racyMs;
-  for (const path of paths) {
-    // Unlike `statSync`, `existsSync` does not throw for a directory that has become inaccessible.
-    const s = existsSync(path) ? statSync(path, { throwIfNoEntry: false }) : undefined;
-    if (s === undefined || s.ctimeMs > fresh) return '';
-    stamp += `${s.dev}:${s.ino}:${s.size}:${s.mtimeMs}:${s.ctimeMs} `;
-  }
-  return stamp;
-}
-
-/** @throws TlsFilesError with Go's message */
-function readFile(path: string, bytesMax: number): Buffer {
-  let bytes: Buffer;
-  try {
-    bytes = readRenewableFile(path);
-  } catch (error) {
-    const { code } = error as NodeJS.ErrnoException;
-    throw new TlsFilesError(`open ${path}: ${errnoText(code) ?? code}`);
-  }
-  if (bytes.length > bytesMax) throw invalidPem('pemTooLarge', `${path}: larger than ${bytesMax} bytes`);
-  return bytes;
-}
-
 function readPem(path: string): Buffer {
-  return normalizePem(readFile(path, pemBytesMax));
+  return normalizePem(readTlsFile(path, pemBytesMax));
 }
 
 /** Reads a CA bundle and checks each certificate: OpenSSL would silently skip unreadable ones. */

@@ -98,6 +98,8 @@ describe('TlsFiles reloading', () => {
         signedBy === undefined ? undefined : { serialNumber: serial(signedBy), issuerCertificate: undefined };
       return {
         authorized: true,
+        once() {},
+        destroy() {},
         getPeerCertificate: () => ({
           subject: {},
           raw: raw(path),

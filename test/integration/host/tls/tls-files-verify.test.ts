@@ -50,6 +50,8 @@ function socket(pair: CertKeyPair | undefined, { error, cn, from = '127.0.0.1' }
     authorizationError: error,
     remoteAddress: from,
     isSessionReused: () => false,
+    once() {},
+    destroy() {},
     getPeerX509Certificate: () => certificate,
     getPeerCertificate: () => ({ subject: { CN: cn }, raw: certificate?.raw }),
   } as unknown as TLSSocket;
