@@ -1,6 +1,7 @@
 /** Assembles the gRPC proxy, with the members behind it and one port for clients. README.md explains the layers. */
 import { Election, Lock, Maintenance, type MethodDef } from '../../api/gen/methods.ts';
 import { Backup } from '../../api/gen/tsetcdpb.ts';
+import { Code, type Status } from '../../api/status.ts';
 import type { Timer } from '../../base/clock.ts';
 import { utf8Bytes } from '../../base/bytes.ts';
 import { Client } from '../../client/client.ts';
@@ -30,6 +31,13 @@ import { sleep } from '../../base/sleep.ts';
 const orderingRetryMs = 1000;
 /** How long the proxy tries to revoke its own leases, ms. If no member responds, they expire. */
 const revokeTimeoutMs = 3000;
+
+/** The methods that return the whole store, which no namespace can confine. */
+const wholeStoreMethods: ReadonlySet<object> = new Set([Maintenance.snapshot, Backup.changes]);
+const wholeStoreRefusal: Status = {
+  code: Code.PermissionDenied,
+  message: 'a proxy with --namespace serves no snapshots or backups: connect to a member instead',
+};
 
 export interface GrpcProxyOptions extends Omit<ClusterProxyOptions, 'upstream' | 'client'> {
   readonly client: ClientOptions & { readonly connect: ChannelFactory };
@@ -93,14 +101,16 @@ export class GrpcProxy {
     new WatchProxy({ upstream, cache, metrics: this.metrics, log }).register(this.table);
     registerLeaseProxy(this.table, upstream, cache);
     this.#cluster.register(this.table);
-    for (const method of [...Object.values(Maintenance), ...Object.values(Lock), ...Object.values(Election)]) {
-      if (method.responseStream) upstream.forwardStream(this.table, method as MethodDef);
+    const forwarded = [...Object.values(Maintenance), ...Object.values(Lock), ...Object.values(Election)];
+    for (const method of [...forwarded, Backup.changes]) {
+      if (namespace !== undefined && wholeStoreMethods.has(method))
+        this.table.addStream(method as MethodDef, (call) => call.fail(wholeStoreRefusal));
+      else if (method.responseStream) upstream.forwardStream(this.table, method as MethodDef);
       // Locks and elections write keys too, so their calls must clear the cache.
       else if (!method.path.startsWith('/etcdserverpb.') && method !== Election.leader)
         forwardAndClearCache(this.table, method as MethodDef, upstream, cache);
       else upstream.pass(this.table, method as MethodDef);
     }
-    upstream.forwardStream(this.table, Backup.changes);
     if (options.autoSyncMs > 0) this.#sync = startAutoSync(this.memberClient, options);
   }
 

@@ -1,5 +1,5 @@
 /**
- * The identity on whose behalf a call goes through the proxy. Different identities share no cached responses, watches
+ * The identity on whose behalf a call goes through the proxy. Different identities share no watches
  * or lease renewals, so that each user gets the same data as without the proxy. Otherwise one user could see another's
  * keys.
  */
@@ -29,11 +29,7 @@ export function identityFromMetadata(metadata: CallMetadata): CallerIdentity {
   return { key: JSON.stringify(out), metadata: out, requireLeader: out['hasleader'] === 'true' };
 }
 
-/**
- * The cache key of an identity. Identities that differ only in `hasleader` have the same permissions, and get the same
- * key.
- */
-export function credentialsCacheKey(identity: CallerIdentity): string {
-  const { token = '', authorization = '' } = identity.metadata;
-  return token === '' && authorization === '' ? '' : `${token}\n${authorization}`;
+/** Whether the caller has sent a token. Only a member knows whether it is still valid. */
+export function hasToken({ metadata }: CallerIdentity): boolean {
+  return metadata['token'] !== undefined || metadata['authorization'] !== undefined;
 }

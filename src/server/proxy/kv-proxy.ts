@@ -1,6 +1,6 @@
 /**
- * KV calls through the proxy: serializable ranges are answered from the cache, everything else by
- * the members.
+ * KV calls through the proxy: serializable ranges without a token are answered from the cache, everything else by the
+ * members.
  */
 import {
   RangeRequest,
@@ -12,13 +12,14 @@ import {
 import { Auth, KV, type MethodDef } from '../../api/gen/methods.ts';
 import { History } from '../../api/gen/tsetcdpb.ts';
 import { Code, errors } from '../../api/status.ts';
-import { copyBytes, emptyBytes } from '../../base/bytes.ts';
+import { bytesToLatin1, copyBytes, emptyBytes } from '../../base/bytes.ts';
 import { isWriteRequest, mayWriteHaveApplied } from '../../client/retry.ts';
 import { responseRevision } from '../../client/revision.ts';
 import type { GrpcHandlerTable, UnaryCall } from '../../wire/call.ts';
-import { type CallerIdentity, credentialsCacheKey, identityFromMetadata } from './identity.ts';
+import { isAuthRefusal } from './credentials.ts';
+import { hasToken, identityFromMetadata } from './identity.ts';
 import type { ProxyMetrics } from './metrics.ts';
-import { RangeCache, type PendingRange } from './range-cache.ts';
+import type { RangeCache, PendingRange } from './range-cache.ts';
 import { readResponseRevision } from './revision-layer.ts';
 import { upstreamErrorStatus, type ProxyUpstream } from './upstream.ts';
 
@@ -67,10 +68,12 @@ class KvProxy {
   range(call: UnaryCall<RangeRequest, RangeResponse>): void {
     const { request } = call;
     const identity = identityFromMetadata(call.metadata);
-    const id = RangeCache.cacheKey(
-      RangeRequest.encode({ ...request, serializable: true }),
-      credentialsCacheKey(identity),
-    );
+    if (hasToken(identity))
+      return void this.#upstream.bytes(call, request, identity).then(
+        (body) => call.replyEncoded([body]),
+        (error: unknown) => call.fail(upstreamErrorStatus(error)),
+      );
+    const id = toCacheKey(request);
     if (request.serializable) {
       if (this.#cache.isCompacted(request.revision)) {
         this.#metrics.cacheHits.add(1);
@@ -91,6 +94,8 @@ class KvProxy {
       },
       (error: unknown) => {
         this.#cache.abandon(pending);
+        // Authentication was enabled.
+        if (isAuthRefusal(error)) this.#cache.clear();
         call.fail(upstreamErrorStatus(error));
       },
     );
@@ -126,7 +131,8 @@ class KvProxy {
     for (const c of request.compare) spans.push([c.key, c.rangeEnd]);
     collectWrittenSpans(request, spans);
     const hasReads = [...request.success, ...request.failure].some((o) => o.requestRange !== undefined);
-    if (!hasReads) return this.write(call, spans);
+    const identity = identityFromMetadata(call.metadata);
+    if (!hasReads || hasToken(identity)) return this.write(call, spans);
     const forget = (): void => {
       for (const [key, end] of spans) this.#cache.invalidate(key, end);
     };
@@ -136,11 +142,10 @@ class KvProxy {
       if (o.requestRange !== undefined)
         reads.set(o, this.#cache.begin(o.requestRange.key, o.requestRange.rangeEnd, o.requestRange.revision));
     }
-    const identity = identityFromMetadata(call.metadata);
     this.#upstream.bytes(call, request, identity).then(
       (body) => {
         forget();
-        if (body.length <= cachedTxnBytesMax) this.#cacheTxnReads(request, TxnResponse.decode(body), reads, identity);
+        if (body.length <= cachedTxnBytesMax) this.#cacheTxnReads(request, TxnResponse.decode(body), reads);
         for (const pending of reads.values()) this.#cache.abandon(pending);
         call.replyEncoded([body]);
       },
@@ -159,21 +164,19 @@ class KvProxy {
   }
 
   /** Caches the results of a transaction's ranges, unless the transaction also wrote to them. */
-  #cacheTxnReads(
-    request: TxnRequest,
-    answer: TxnResponse,
-    reads: ReadonlyMap<RequestOp, PendingRange>,
-    identity: CallerIdentity,
-  ): void {
+  #cacheTxnReads(request: TxnRequest, answer: TxnResponse, reads: ReadonlyMap<RequestOp, PendingRange>): void {
     for (const [i, op] of (answer.succeeded ? request.success : request.failure).entries()) {
       const [{ requestRange }, pending, response] = [op, reads.get(op), answer.responses[i]?.responseRange];
       if (requestRange === undefined || pending === undefined || response === undefined) continue;
-      const encoded = RangeRequest.encode({ ...requestRange, serializable: true });
-      const id = RangeCache.cacheKey(encoded, credentialsCacheKey(identity));
+      const id = toCacheKey(requestRange);
       this.#cache.add(pending, id, requestRange.revision, RangeResponse.encode(response), responseRevision(answer));
     }
   }
 }
+
+/** Linearizable reads fill the cache too. */
+const toCacheKey = (request: RangeRequest): string =>
+  bytesToLatin1(RangeRequest.encode({ ...request, serializable: true }));
 
 /** Collects the keys that either branch may write. */
 function collectWrittenSpans(txn: TxnRequest, out: KeySpan[]): void {

@@ -73,15 +73,6 @@ export class RangeCache {
     return this.#storeRevision;
   }
 
-  /**
-   * Builds the cache key of a Range request.
-   * @param request  the encoded request, with `serializable` set
-   * @param who  identifies the caller's credentials, so that users do not share responses
-   */
-  static cacheKey(request: Uint8Array, who: string): string {
-    return `${who}\u0000${bytesToLatin1(request)}`;
-  }
-
   /** Whether this revision was recently compacted by a call through this proxy. */
   isCompacted(revision: number): boolean {
     const { revision: compacted, atMs } = this.#compaction;

@@ -1,5 +1,6 @@
 // Tests the gRPC proxy in front of an in-process member: what it shares between clients, and that no events are lost.
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { Backup } from '../../../../src/api/gen/tsetcdpb.ts';
 import * as rpc from '../../../../src/api/gen/methods.ts';
 import type { WatchRequest, WatchResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import type { ClientStream } from '../../../../src/wire/channel.ts';
@@ -322,6 +323,15 @@ describe('gRPC proxy namespace', () => {
     await until('the events', () => seen.length === 5);
     expect(seen.slice(0, 2)).toEqual(['put a=1', 'put b=2']);
     await expect(client.put('', 'x')).rejects.toMatchObject({ reason: 'emptyKey' });
+  });
+
+  it.each([rpc.Maintenance.snapshot, Backup.changes])('refuses $path, which returns all keys', async (method) => {
+    await open({ namespace: 'ns/' });
+    const { stream } = await proxy.client().connection.stream(method);
+    const ended = new Promise((resolve) => (stream.onEnd = resolve));
+    stream.send({ revision: 1 });
+    stream.halfClose();
+    expect(await ended).toMatchObject({ code: 7, message: expect.stringContaining('connect to a member') });
   });
 });
 

@@ -1,6 +1,6 @@
 // Tests the caller identity that decides which clients of the proxy may share responses, watches and lease renewals.
 import { expect, it } from 'vitest';
-import { credentialsCacheKey, identityFromMetadata } from '../../../../src/server/proxy/identity.ts';
+import { hasToken, identityFromMetadata } from '../../../../src/server/proxy/identity.ts';
 
 const of = (metadata: Readonly<Record<string, string | Uint8Array>>): ReturnType<typeof identityFromMetadata> =>
   identityFromMetadata(new Map(Object.entries(metadata).map(([name, value]) => [name, [value]])));
@@ -18,12 +18,8 @@ it('identityFromMetadata uses only the credentials and the require-leader flag',
   expect(new Set(keys).size).toBe(5);
 });
 
-it('credentialsCacheKey depends on the credentials and ignores the require-leader flag', () => {
-  expect(credentialsCacheKey(of({ hasleader: 'true' }))).toBe(credentialsCacheKey(of({})));
-  expect(credentialsCacheKey(of({ token: 'ann', hasleader: 'true' }))).toBe(credentialsCacheKey(of({ token: 'ann' })));
-  const all = [of({}), of({ token: 'a' }), of({ authorization: 'a' }), of({ token: 'a', authorization: 'a' })].map(
-    credentialsCacheKey,
-  );
-  expect(new Set(all).size).toBe(4);
-  expect(credentialsCacheKey(of({}))).toBe('');
+it('hasToken finds a token under either name, and ignores the require-leader flag', () => {
+  expect(hasToken(of({ token: 'ann' }))).toBe(true);
+  expect(hasToken(of({ authorization: 'ann' }))).toBe(true);
+  expect(hasToken(of({ hasleader: 'true' }))).toBe(false);
 });

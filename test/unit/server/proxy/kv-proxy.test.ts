@@ -63,7 +63,7 @@ async function keep(what: Read = {}): Promise<void> {
 }
 
 describe('KV proxy Range', () => {
-  it('serves only serializable reads with the same credentials from the cache', async () => {
+  it('serves only serializable reads without a token from the cache', async () => {
     // A linearizable read fills the cache, but is never served from it.
     const first = read({ serializable: false });
     await members.calls.pop()?.respond({ kvs: [kv('k', 'v')], count: 1 });
@@ -75,7 +75,14 @@ describe('KV proxy Range', () => {
       false,
     ]);
     expect(read().response).toEqual(first.response);
-    expect([metrics.cacheHits.value, metrics.cacheMisses.value]).toEqual([2, 2]);
+    expect([metrics.cacheHits.value, metrics.cacheMisses.value]).toEqual([2, 1]);
+  });
+
+  it('caches no read or transaction that has a token', async () => {
+    await keep({ token: 'ann' });
+    callUnary(table, KV.txn, { success: [range('k')] }, { metadata: { token: 'ann' } });
+    await members.calls.pop()?.respond({ succeeded: true, responses: [{ responseRange: { count: 0 } }] });
+    expect(cache.size).toBe(0);
   });
 
   it('forwards an upstream error and caches nothing', async () => {
@@ -185,14 +192,11 @@ describe('KV proxy Txn', () => {
     for (const succeeded of [true, false]) {
       cache.clear();
       const txn = { success: [range('a'), range('b', 5)], failure: [range('c')] };
-      const outcome = callUnary(table, KV.txn, txn, { metadata: { token: 'ann' } });
+      const outcome = callUnary(table, KV.txn, txn);
       await members.calls.pop()?.respond({ succeeded, ...(succeeded ? answer('a', 'b') : answer('c')) });
       expect(outcome.response).toMatchObject({ succeeded });
-      const kept = [{ key: 'a' }, { key: 'b', revision: 5 }, { key: 'b' }, { key: 'c' }].map((what) =>
-        isKept({ ...what, token: 'ann' }),
-      );
+      const kept = [{ key: 'a' }, { key: 'b', revision: 5 }, { key: 'b' }, { key: 'c' }].map((what) => isKept(what));
       expect(kept).toEqual(succeeded ? [true, true, false, false] : [false, false, false, true]);
-      expect(isKept({ key: succeeded ? 'a' : 'c' })).toBe(false);
     }
   });
 
