@@ -13,6 +13,7 @@ import * as x509 from '@peculiar/x509';
 import { generate } from 'selfsigned';
 import { replacePemCertificate } from '../../base/pem.ts';
 import { writeFileAtomically } from '../../host/disk/atomic-write.ts';
+import { findKeyFile, generateKeyPairLike, isClientOnly, replacePemKey } from './client-key.ts';
 import { dayMs, type CertificatePurpose, CertificateError, readText, fileError } from './common.ts';
 import { parsePemCertificates } from '../../base/text/pem-certificates.ts';
 
@@ -25,6 +26,11 @@ export interface IssuedCertificate {
   readonly certFile: string;
   readonly keyFile: string;
   readonly notAfter: Date;
+}
+
+export interface RenewedCertificate extends Omit<IssuedCertificate, 'keyFile'> {
+  /** The file with the new key; undefined if the key stays. */
+  readonly keyFile: string | undefined;
 }
 
 /**
@@ -51,7 +57,7 @@ export async function createCa(
   });
   const draft = new x509.X509Certificate(made.cert);
   const self = { dir, certificate: new X509Certificate(made.cert), key: createPrivateKey(made.private) };
-  const signed = await signCertificate(draft, await withSubjectKeyId(draft), self, span);
+  const signed = await signCertificate(draft, { extensions: await withSubjectKeyId(draft) }, self, span);
   writePemFile(files.keyFile, made.private, 0o600);
   writePemFile(files.certFile, signed, 0o644);
   return { ...files, notAfter: span.notAfterDate };
@@ -125,14 +131,18 @@ export async function issueCertificate(
   const draft = new x509.X509Certificate(made.cert);
   // The draft always has a common name, and a subject must not be empty.
   const subject = commonName === undefined ? new x509.Name([{ OU: [name] }]) : draft.subjectName;
-  const issued = await signCertificate(draft, withAuthorityKeyId(await withSubjectKeyId(draft), ca), ca, span, subject);
+  const extensions = withAuthorityKeyId(await withSubjectKeyId(draft), ca);
+  const issued = await signCertificate(draft, { subject, extensions }, ca, span);
   writePemFile(files.keyFile, made.private, 0o600);
   writePemFile(files.certFile, issued, 0o644);
   return { ...files, notAfter: span.notAfterDate };
 }
 
 /**
- * Signs certificates again for a new period, with their keys, names and usages. Skips CAs, so that `*.crt` can be given.
+ * Signs certificates again for a new period, with their names and usages. Skips CAs, so that `*.crt` can be given.
+ * A client-only certificate gets a new key. A member keeps its key: if only its certificate were distributed, it would
+ * keep running, and fail at its next start.
+ *
  * Each must come from a CA in `ca.crt`, which lists the old CA after the new one during a switch. A user's certificate
  * therefore cannot become a peer's by mistake.
  * @throws CertificateError; all files are checked before one is replaced
@@ -141,13 +151,17 @@ export async function renewCertificates(
   dir: string,
   paths: readonly string[],
   options: { readonly days: number; readonly nowMs: number },
-): Promise<Omit<IssuedCertificate, 'keyFile'>[]> {
+): Promise<RenewedCertificate[]> {
   const ca = readCa(dir);
   const span = validityWithinCa(dir, ca.certificate, options);
   const trusted = parsePemCertificates(ca.certPem);
-  const renewed = new Map<string, string>();
+  const renewed: RenewedCertificate[] = [];
+  /** The new content of each file, by its real path. */
+  const files = new Map<string, { readonly text: string; readonly mode: number; readonly owner: Stats }>();
   for (const path of paths) {
     const text = readText(path);
+    const [realPath, owner] = [realpathSync(path), statSync(path)];
+    if (files.has(realPath)) continue;
     const [leaf] = parsePemCertificates(text);
     if (leaf === undefined) throw new CertificateError(`no certificate found in ${path}`);
     if (leaf.ca) continue;
@@ -164,13 +178,44 @@ export async function renewCertificates(
       leaf.checkIssued(ca.certificate) &&
       leaf.verify(ca.certificate.publicKey);
     const extensions = isCurrent ? draft.extensions : withAuthorityKeyId(draft.extensions, ca);
-    renewed.set(path, replacePemCertificate(text, await signCertificate(draft, extensions, ca, span)));
+    const keyFile = isClientOnly(leaf) ? findKeyFile(path, leaf) : undefined;
+    let content: CertificateContent = { extensions };
+    if (keyFile !== undefined) {
+      const { publicKey, privateKey } = generateKeyPairLike(leaf);
+      content = await withPublicKey(content, publicKey);
+      const old = statSync(keyFile, { throwIfNoEntry: false });
+      const realKeyPath = old === undefined ? keyFile : realpathSync(keyFile);
+      if (files.has(realKeyPath))
+        throw new CertificateError(`${path} shares ${keyFile} with another certificate`, 'renew only one of them');
+      const keyText = replacePemKey(old === undefined ? '' : readText(keyFile), privateKey);
+      files.set(realKeyPath, { text: keyText, mode: old?.mode ?? 0o600, owner: old ?? owner });
+    }
+    // The file may contain the key too.
+    const signed = await signCertificate(draft, content, ca, span);
+    files.set(realPath, {
+      text: replacePemCertificate(files.get(realPath)?.text ?? text, signed),
+      mode: owner.mode,
+      owner,
+    });
+    renewed.push({ certFile: path, keyFile, notAfter: span.notAfterDate });
   }
-  if (renewed.size === 0)
+  if (renewed.length === 0)
     throw new CertificateError('a CA cannot be renewed', 'switch to a new one: docs/runbooks/rotate-certificates.md');
-  for (const [path, text] of renewed)
-    writePemFile(realpathSync(path), text, statSync(path).mode & 0o777, statSync(path));
-  return [...renewed.keys()].map((certFile) => ({ certFile, notAfter: span.notAfterDate }));
+  for (const [path, { text, mode, owner }] of files) writePemFile(path, text, mode & 0o777, owner);
+  return renewed;
+}
+
+/** What a certificate states, if it differs from its draft. */
+interface CertificateContent {
+  readonly subject?: x509.Name;
+  readonly publicKey?: x509.PublicKey;
+  readonly extensions: x509.Extension[];
+}
+
+async function withPublicKey(content: CertificateContent, key: KeyObject): Promise<CertificateContent> {
+  const publicKey = new x509.PublicKey(new Uint8Array(key.export({ type: 'spki', format: 'der' })));
+  const others = content.extensions.filter((e) => !(e instanceof x509.SubjectKeyIdentifierExtension));
+  return { publicKey, extensions: [...others, await x509.SubjectKeyIdentifierExtension.create(publicKey)] };
 }
 
 type ValidityPeriod = ReturnType<typeof validityPeriod>;
@@ -210,10 +255,9 @@ function withAuthorityKeyId(extensions: readonly x509.Extension[], { certificate
  */
 async function signCertificate(
   draft: x509.X509Certificate,
-  extensions: x509.Extension[],
+  { subject = draft.subjectName, publicKey = draft.publicKey, extensions }: CertificateContent,
   { dir, certificate: ca, key }: Pick<SigningCa, 'dir' | 'certificate' | 'key'>,
   span: ValidityPeriod,
-  subject = draft.subjectName,
 ): Promise<string> {
   if (!ca.checkPrivateKey(key))
     throw new CertificateError(`the CA in ${dir} cannot sign: its key does not match its certificate`);
@@ -238,7 +282,7 @@ async function signCertificate(
     notBefore: span.notBeforeDate,
     notAfter: span.notAfterDate,
     extensions,
-    publicKey: draft.publicKey,
+    publicKey,
     signingAlgorithm,
     signingKey,
   });

@@ -1,7 +1,7 @@
 // Tests that issued certificates pass OpenSSL's strict mode, which Python 3.13 uses by default.
 import { spawnSync } from 'node:child_process';
-import { X509Certificate } from 'node:crypto';
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { appendFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { generate } from 'selfsigned';
 import { expect, it } from 'vitest';
@@ -113,4 +113,45 @@ it('certifies IPv6 addresses that end in dotted form', async () => {
   expect(new X509Certificate(read('dotted/m.crt')).subjectAltName).toBe(
     'IP Address:64:FF9B:0:0:0:0:C000:221, IP Address:10.0.0.1, IP Address:0:0:0:0:0:0:0:1',
   );
+});
+
+it.each([
+  ['NAME.key', 'u.key'],
+  ["cfssl's NAME-key.pem", 'u-key.pem'],
+  ['the file of the certificate', 'u.crt'],
+  ['no file', undefined],
+])('a renewal gives a client a new key if the old one is in %s, and keeps that of a member', async (_, place) => {
+  const dir = `clients-${place}`;
+  await createSite(dir);
+  const path = (file: string): string => join(cwd, dir, file);
+  await issueCertificate(path(''), { ...validity, name: 'u', commonName: 'u', purpose: 'client', hosts: [] });
+  const [oldKey, memberKey] = [read(`${dir}/u.key`), read(`${dir}/m.key`)];
+  rmSync(path('u.key'));
+  if (place !== undefined) appendFileSync(path(place), oldKey);
+  const keyFile = path(place ?? 'u.key');
+  expect(await renewCertificates(path(''), [path('m.crt'), path('u.crt'), path('u.crt')], validity)).toMatchObject([
+    { certFile: path('m.crt'), keyFile: undefined },
+    { certFile: path('u.crt'), keyFile },
+  ]);
+  const fits = (name: string, key: string) =>
+    new X509Certificate(read(`${dir}/${name}`)).checkPrivateKey(createPrivateKey(key));
+  expect({
+    old: fits('u.crt', oldKey),
+    fresh: fits('u.crt', readFileSync(keyFile, 'utf8')),
+    member: fits('m.crt', memberKey),
+  }).toEqual({ old: false, fresh: true, member: true });
+  expect(isAccepted(`${dir}/ca.crt`, `${dir}/u.crt`)).toBe(true);
+});
+
+it('a renewal changes no file if a new key would overwrite an unrelated one', async () => {
+  await createSite('unrelated');
+  const dir = join(cwd, 'unrelated');
+  await issueCertificate(dir, { ...validity, name: 'u', commonName: 'u', purpose: 'client', hosts: [] });
+  writeFileSync(join(dir, 'u.key'), read('unrelated/m.key'));
+  const before = read('unrelated/m.crt');
+  await expect(renewCertificates(dir, [join(dir, 'm.crt'), join(dir, 'u.crt')], validity)).rejects.toMatchObject({
+    reason: 'otherKey',
+  });
+  expect(read('unrelated/m.crt')).toBe(before);
+  expect(read('unrelated/u.key')).toBe(read('unrelated/m.key'));
 });

@@ -239,7 +239,7 @@ rotate_certificates() {
     check
   done
   if probe_peer before/a/peer-pki/member; then fail 'the old peer CA is still trusted'; fi
-  if tsetcd get x --cert before/admin/pki/root.crt --command-timeout 1s; then fail 'the old client CA is still trusted'; fi
+  if tsetcd get x --cert before/admin/pki/root.crt --key before/admin/pki/root.key --command-timeout 1s; then fail 'the old client CA is still trusted'; fi
 }
 
 upgrade() {
