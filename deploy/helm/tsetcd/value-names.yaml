@@ -1,4 +1,4 @@
-# For the warnings about ignored values. Templates cannot read values.yaml, so `known` repeats its keys. Everything below
+# For the check of unknown values. Templates cannot read values.yaml, so `known` repeats its keys. Everything below
 # a known key counts as known.
 known:
   # Helm and parent charts set these for every subchart.
@@ -20,6 +20,21 @@ known:
   - serviceMonitor\.(enabled|labels|interval)
   - prometheusRule\.(enabled|labels)
   - networkPolicy\.(enabled|clientsFrom|metricsFrom)
+
+# Unknown keys below these are mistakes. Others may be a parent chart's.
+sections:
+  - image
+  - persistence
+  - tls
+  - auth
+  - clientService
+  - probes
+  - backup
+  - restore
+  - hooks
+  - serviceMonitor
+  - prometheusRule
+  - networkPolicy
 
 # This chart's equivalents for the keys of Bitnami's etcd chart.
 equivalents:

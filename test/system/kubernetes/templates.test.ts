@@ -106,29 +106,37 @@ describe.skipIf(!hasImages)("the chart's values", () => {
     expect(await renderNotes({ ...values, enabled: true, global: { a: 1 } })).not.toContain('WARNING');
   });
 
-  it("are listed if unknown, and Bitnami's change nothing but the pods' warnings", async () => {
+  it('fail if they are unknown and set, and lie in a section of the chart or have an equivalent', async () => {
     const values = {
-      auth: { rbac: { create: false, rootPassword: 's3cret' }, client: { secureTransport: true } },
+      auth: { existingsecret: 'root', rbac: { create: false, rootPassword: 's3cret' } },
       backup: { enable: true },
       disasterRecovery: on,
       fullnameOverride: 'other',
-      livenessProbe: { periodSeconds: 1 },
-      service: { type: 'LoadBalancer' },
+      prefix: '/app',
+      tls: { secretName: 'tls' },
     };
-    const lines = [
-      'auth.client.secureTransport: use tls.existingSecret',
-      'auth.rbac.create',
+    const message = await renderChart(values).then(String, String);
+    expect(message.match(/(?<=^  )\S+: .*/gm)).toEqual([
+      'auth.existingsecret: see values.yaml',
       'auth.rbac.rootPassword: use auth.existingSecret',
-      'backup.enable',
+      'backup.enable: see values.yaml',
       'disasterRecovery.enabled: use backup.enabled',
       'fullnameOverride: use fullname (only for a new release)',
-      'livenessProbe.periodSeconds: use probes.liveness',
-      'service.type: use clientService.type',
-    ];
-    expect((await renderNotes(values)).split('ignores them:')[1].trim().split('\n  ')).toEqual(lines);
-    const expected = await renderChart({});
-    find(expected, 'ConfigMap').data.warnings = lines.filter((line) => line.includes(':')).join('\n');
-    expect(await renderChart(values)).toEqual(expected);
+      'tls.secretName: see values.yaml',
+    ]);
+  });
+
+  it("are only listed in the notes if they are unset, or may be a parent chart's", async () => {
+    const values = { auth: { rbac: { create: false } }, prefix: '/app' };
+    expect((await renderNotes(values)).split('ignores them:')[1].trim()).toBe('auth.rbac.create\n  prefix');
+    expect(await renderChart(values)).toEqual(await renderChart({}));
+  });
+
+  it('are checked in every section of values.yaml that is not free-form', () => {
+    const read = (name: string) => parse(readFileSync(join(currentChart, name), 'utf8'));
+    const { known, sections } = read('value-names.yaml');
+    const isKnown = new RegExp(`^(${known.join('|')})$`);
+    expect(sections).toEqual(Object.keys(read('values.yaml')).filter((key) => !isKnown.test(key)));
   });
 
   it('give every object and selector its own name with fullname, unless it is the default name', async () => {

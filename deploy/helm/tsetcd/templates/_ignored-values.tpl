@@ -1,6 +1,14 @@
+{{/* Fails on the values that were meant for this chart, and would have no effect. Argo CD shows no notes. */}}
+{{- define "tsetcd.checkValues" -}}
+{{- with regexFindAll ".*: .*" (include "tsetcd.ignoredValues" .) -1 }}
+{{- fail (printf "this chart does not know these values; correct or remove them:\n  %s" (join "\n  " .)) }}
+{{- end }}
+{{- end }}
+
 {{/*
-The keys of the values that no template reads, a line each. A key that is set, and has an equivalent, is followed by
-": use EQUIVALENT". The values themselves may be passwords, and are never shown.
+The keys of the values that no template reads, a line each. A key that is set is followed by ": ADVICE" if it has an
+equivalent, or lies in one of this chart's sections. Other keys may be a parent chart's. The values themselves may be
+passwords, and are never shown.
 */}}
 {{- define "tsetcd.ignoredValues" -}}
 {{- include "tsetcd.ignoredBelow" (list (.Files.Get "value-names.yaml" | fromYaml) "" .Values) | trim -}}
@@ -16,10 +24,12 @@ The keys of the values that no template reads, a line each. A key that is set, a
 {{- else if kindIs "map" $value }}
 {{- include "tsetcd.ignoredBelow" (list $names (print $path ".") $value) }}
 {{- else }}
-{{ $path }}
+{{- $advice := "" }}
+{{- if has (splitList "." $path | first) $names.sections }}{{ $advice = "see values.yaml" }}{{ end }}
 {{- range $equivalent, $pattern := $names.equivalents }}
-{{- if and $value (regexMatch (printf "^(%s)(\\.|$)" $pattern) $path) }}: use {{ $equivalent }}{{ end }}
+{{- if regexMatch (printf "^(%s)(\\.|$)" $pattern) $path }}{{ $advice = print "use " $equivalent }}{{ end }}
 {{- end }}
+{{ $path }}{{ if and $value $advice }}: {{ $advice }}{{ end }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -1,5 +1,6 @@
 {{- $name := include "tsetcd.name" . }}
 {{- $scheme := include "tsetcd.scheme" . }}
+{{- include "tsetcd.checkValues" . }}
 {{- if and .Values.restore.args (gt (int .Values.replicas) 1) }}
 {{- fail "restore.args needs replicas=1: restore one member, then remove restore.args and scale up" }}
 {{- end }}
@@ -94,7 +95,6 @@ spec:
             - { name: {{ upper . }}, valueFrom: { configMapKeyRef: { name: {{ $name }}, key: {{ . }} } } }
             {{- end }}
             - { name: MAINTENANCE_FILE, value: /etc/chart-values/maintenance }
-            - { name: WARNINGS_FILE, value: /etc/chart-values/warnings }
             {{- if .Values.auth.existingSecret }}
             - { name: ENABLE_AUTH, value: "true" }
             {{- end }}
