@@ -1,7 +1,8 @@
 /**
  * Serves the web console on the member's own URLs. Users see what their roles allow. With authentication disabled, the
  * console is open only to this machine and to holders of a client certificate, since a web page is more easily exposed
- * by mistake than an API. The entry points pass this module to the server as `ServerOptions.loadConsole`.
+ * by mistake than an API. If the client port requires a certificate, so does the console. The entry points pass this
+ * module to the server as `ServerOptions.loadConsole`.
  */
 import { Client } from './client/client.ts';
 import type { ClientOptions } from './client/options.ts';
@@ -16,6 +17,7 @@ import { loadTlsFromFiles } from './wire/tls-from-files.ts';
 import type { HttpRequest } from './wire/http.ts';
 import { connectHttp2 } from './wire/http2-channel.ts';
 import type { ServerConfig } from './server/config/config.ts';
+import { isSecureUrl } from './server/config/tls.ts';
 import type { MemberConsoleOptions, RemoteCaller } from './server/server-types.ts';
 
 /** Maximum number of visitors that the audit log distinguishes while authentication is disabled. */
@@ -23,6 +25,9 @@ const guestsMax = 1024;
 
 const noUsersMessage =
   "The cluster has no users, so the console is available only from the member's own machine or, with --client-cert-auth, with a client certificate, and never through a proxy. Add users and enable authentication.";
+
+const noCertificateMessage =
+  'This member requires a client certificate, so its console does too. Give --console-listen-urls an https URL, or run `tsetcd ui`.';
 
 type Credentials = Pick<ClientOptions, 'username' | 'password' | 'tokens'>;
 
@@ -39,6 +44,9 @@ export function openMemberConsole({ config, clock, log, channel, metrics }: Memb
   const names = [...config.listenConsoleUrls, ...config.advertiseClientUrls].map((url) =>
     parseHostHeader(url.replace(/^[a-z]+:\/\//, '')),
   );
+  const needsCertificate = requiresClientCertificate(config);
+  if (needsCertificate && !config.listenConsoleUrls.every(isSecureUrl))
+    log.warn('the console serves nobody without TLS', { event: 'consoleNeedsCertificate', hint: noCertificateMessage });
   return new WebConsole({
     page,
     clock,
@@ -52,9 +60,15 @@ export function openMemberConsole({ config, clock, log, channel, metrics }: Memb
     open: (login, token, request) => open(loginClientOptions(login, token), identifyVisitor(request)),
     openForLogin: (request) => open({}, identifyVisitor(request)),
     withoutUsers: noUsersMessage,
+    // With TLS, the handshake has demanded the certificate.
+    refuseVisitor: ({ secure }) => (needsCertificate && !secure ? noCertificateMessage : undefined),
     guest: (request) => (isTrusted(request, config) ? guestFrom(identifyVisitor(request)) : undefined),
   });
 }
+
+/** As in etcd, a CA file alone makes a TLS port require certificates. */
+const requiresClientCertificate = ({ clientTls, listenClientUrls }: ServerConfig): boolean =>
+  clientTls.trustedCaFile !== '' && listenClientUrls.some(isSecureUrl);
 
 /** The address lacks the port, which changes with each connection. */
 const identifyVisitor = ({ peer }: HttpRequest): RemoteCaller => ({

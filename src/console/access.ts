@@ -6,6 +6,8 @@ import type { RpcCaller } from '../bulk/txn-splitter.ts';
 export interface LoginCredentials {
   readonly name: string;
   readonly password: string;
+  /** Called when the cluster refuses the password at a later login: it has changed, or the user was deleted. */
+  readonly onRefused?: (() => void) | undefined;
 }
 
 /**
@@ -13,11 +15,18 @@ export interface LoginCredentials {
  * when the cluster refuses it.
  */
 export function loginClientOptions(
-  { name, password }: LoginCredentials,
+  { name, password, onRefused }: LoginCredentials,
   token: string,
 ): Pick<ClientOptions, 'username' | 'password' | 'tokens'> {
   let latest = token;
-  return { username: name, password, tokens: { load: () => latest, save: (fresh) => void (latest = fresh) } };
+  return {
+    username: name,
+    password(refused) {
+      if (refused !== undefined) onRefused?.();
+      return password;
+    },
+    tokens: { load: () => latest, save: (fresh) => void (latest = fresh) },
+  };
 }
 
 export interface ClusterAccess {

@@ -101,6 +101,8 @@ export interface ConsoleOptions {
    * forwarded by a proxy.
    */
   guest?: ((request: HttpRequest) => ClusterAccess | undefined) | undefined;
+  /** Returns why this visitor may not use the console, even with a login; undefined if they may. */
+  readonly refuseVisitor?: ((request: HttpRequest) => string | undefined) | undefined;
   readonly program: string;
   readonly context?: ConsoleContext | undefined;
 }
@@ -306,6 +308,8 @@ export class WebConsole {
       throw new BadRequest('the request is not valid JSON');
     }
     if (typeof ask !== 'object' || ask === null) throw new BadRequest('the request is not a JSON object');
+    const refusal = this.#options.refuseVisitor?.(request);
+    if (refusal !== undefined) return fail(response, 401, { error: refusal, reason: 'closed' });
     const token = tokenFromHeaders(request);
     if (name === 'login') return this.#login(ask as Partial<LoginCredentials>, request, response);
     if (name === 'enter') return this.#redeemInvitation(ask as { readonly once?: unknown }, response);
@@ -396,8 +400,10 @@ export class WebConsole {
     this.#inFlight++;
     try {
       const token = await this.#logins.tokenFor({ name, password }, visitor?.client);
-      if (token === undefined) fail(response, 401, { error: this.#options.withoutUsers, reason: 'closed' });
-      else succeed(response, { token: this.#sessions.add(this.#options.open({ name, password }, token, request)) });
+      if (token === undefined) return fail(response, 401, { error: this.#options.withoutUsers, reason: 'closed' });
+      const onRefused = (): void => this.#sessions.refuse(session);
+      const session: string = this.#sessions.add(this.#options.open({ name, password, onRefused }, token, request));
+      succeed(response, { token: session });
     } finally {
       this.#inFlight--;
       visitor?.close();

@@ -18,6 +18,8 @@ export interface ConsoleSession {
    */
   readonly lasting: boolean;
   usedMs: number;
+  /** Whether the cluster has refused the session's password. */
+  isRefused: boolean;
 }
 
 const hashToken = (token: string): string => createHash('sha256').update(token).digest('hex');
@@ -38,7 +40,12 @@ export class ConsoleSessionStore {
       if (oldest !== undefined) this.#end(oldest[0]);
     }
     const token = randomBytes(24).toString('base64url');
-    this.#byToken.set(hashToken(token), { access, lasting: options.lasting ?? false, usedMs: this.#clock.mono() });
+    this.#byToken.set(hashToken(token), {
+      access,
+      lasting: options.lasting ?? false,
+      usedMs: this.#clock.mono(),
+      isRefused: false,
+    });
     return token;
   }
 
@@ -47,12 +54,18 @@ export class ConsoleSessionStore {
     const session = this.#byToken.get(key);
     if (session === undefined) return undefined;
     const now = this.#clock.mono();
-    if (!session.lasting && now - session.usedMs > idleMs) {
+    if (session.isRefused || (!session.lasting && now - session.usedMs > idleMs)) {
       this.#end(key);
       return undefined;
     }
     session.usedMs = now;
     return session;
+  }
+
+  /** Ends a session at its next request. Its running requests fail by themselves, with the cluster's error. */
+  refuse(token: string): void {
+    const session = this.#byToken.get(hashToken(token));
+    if (session !== undefined) session.isRefused = true;
   }
 
   remove(token: string): void {

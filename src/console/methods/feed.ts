@@ -215,7 +215,7 @@ class FeedSession {
     }
   }
 
-  /** Ends the feed once the user is deleted or has another password, since an open watch would continue. */
+  /** Ends the feed once the user is deleted or has another password, since etcd's open watches continue. */
   async #checkLogin(): Promise<void> {
     const { access, params, signal } = this.#question;
     const [range] = params.ranges.map(parseWireRange);

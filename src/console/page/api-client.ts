@@ -252,10 +252,15 @@ export async function login(name: string, password: string): Promise<void> {
   announceLoginToTabs(name);
 }
 
+/** @throws ConsoleRequestError if the session may still be valid */
 export async function logout(): Promise<void> {
+  try {
+    await postOnce('logout', {}, { token: currentToken(), cluster: '' }, undefined);
+  } catch (error) {
+    if (!(error instanceof ConsoleRequestError && error.sessionEnded)) throw error;
+  }
   // The user is logging out deliberately, so do not report the session as expired.
   onSessionExpired(undefined);
-  await postOnce('logout', {}, { token: currentToken(), cluster: '' }, undefined).catch(() => undefined);
   clearSessionToken();
 }
 

@@ -10,7 +10,7 @@ import { KeysView } from './views/keys-view.tsx';
 import { LeasesView } from './views/leases-view.tsx';
 import { LiveChangesView } from './views/live-view.tsx';
 import { LoginPage, LoginForm } from './views/login.tsx';
-import { usePageRoute, type ViewName, viewNames } from './route.ts';
+import { clearPageRoute, usePageRoute, type ViewName, viewNames } from './route.ts';
 import {
   prefetchedResponse,
   callConsoleApi,
@@ -21,6 +21,7 @@ import {
   consumeTokenFromUrl,
 } from './api-client.ts';
 import {
+  currentUser,
   differsFromCurrentCluster,
   setCurrentClusterId,
   setCurrentUser,
@@ -36,6 +37,7 @@ import { toggleTheme } from './theme.ts';
 import { RecentChangesView } from './batch/recent-view.tsx';
 import { useUndoBars } from './batch/undo-bar.tsx';
 import { UsersView } from './views/users-view.tsx';
+import { forgetLastProto } from './value/value-view.tsx';
 import { ConsoleRequestError } from './request-error.ts';
 
 /** Interval for re-checking permissions while they are unknown or allow nothing, ms. */
@@ -54,11 +56,29 @@ export function App(): JSX.Element {
   /** Incremented whenever the page switches to a different cluster. */
   const [round, setRound] = useState(0);
   const held = useRef<ReturnType<typeof setTimeout>>(undefined);
+  /** The user whose data the page holds: empty for an anonymous visitor, undefined if it holds none. */
+  const owner = useRef(me?.needsLogin === true ? undefined : me?.user);
+  /** Incremented whenever the page drops a user's data. */
+  const [tenancy, setTenancy] = useState(0);
+  const dropUserData = (): void => {
+    owner.current = undefined;
+    clearPageRoute();
+    clearRevisionTimes();
+    forgetLastProto();
+    setMe(undefined);
+    setTenancy((n) => n + 1);
+  };
   const load = (): void => {
+    // After a login at this tab, do not wait for the server.
+    if (owner.current && (currentUser() ?? owner.current) !== owner.current) dropUserData();
     callConsoleApi('me', {}).then(
       (found) => {
         setProblem(undefined);
         clearTimeout(held.current);
+        if (found.needsLogin !== true) {
+          if (!mayTakeOverPage(found, owner.current)) dropUserData();
+          owner.current = found.user;
+        }
         if (differsFromCurrentCluster(found.clusterId) && document.querySelector('dialog[open]') !== null) {
           // Postpone the switch while a dialog is open, since the user may be typing. Meanwhile the server refuses to
           // write that input to the new cluster.
@@ -87,7 +107,7 @@ export function App(): JSX.Element {
     );
   };
   const leave = (): void => {
-    setMe(undefined);
+    dropUserData();
     load();
   };
   useListener(tokenChangedEvent, () => {
@@ -118,9 +138,13 @@ export function App(): JSX.Element {
   return me === undefined ? (
     <p class="quiet centre">{t.loading}</p>
   ) : (
-    <Views key={round} me={me} isOther={round > 0} onPermissions={load} onLeave={leave} />
+    <Views key={`${round} ${tenancy}`} me={me} isOther={round > 0} onPermissions={load} onLeave={leave} />
   );
 }
+
+/** Whether this user may see what the page has loaded. An administrator may see whatever an anonymous visitor saw. */
+const mayTakeOverPage = ({ user, admin }: CurrentUserInfo, owner: string | undefined): boolean =>
+  owner === undefined || owner === user || (owner === '' && admin);
 
 interface ViewsProps {
   readonly me: CurrentUserInfo;
@@ -194,7 +218,7 @@ function Views({ me, isOther, onPermissions, onLeave }: ViewsProps): JSX.Element
           trouble={problem}
           onOpen={() => open('cluster')}
         />
-        <SessionInfo me={me} undoing={undo.begun} onLeave={onLeave} />
+        <SessionInfo me={me} undoing={undo.begun} onLeave={onLeave} onFailure={setFailure} />
         <button type="button" class="plain" aria-label={t.theme} title={t.theme} onClick={toggleTheme}>
           ◐
         </button>
@@ -346,11 +370,12 @@ interface SessionInfoProps {
   readonly me: CurrentUserInfo;
   /** Whether an undo is running, which a logout would interrupt. */
   readonly undoing: boolean;
+  readonly onFailure: (error: Error) => void;
   readonly onLeave: () => void;
 }
 
 /** Shows the user, and whether the console is read-only. */
-function SessionInfo({ me, undoing, onLeave }: SessionInfoProps): JSX.Element {
+function SessionInfo({ me, undoing, onLeave, onFailure }: SessionInfoProps): JSX.Element {
   return (
     <>
       {me.readOnly && <span class="badge">{t.readOnly}</span>}
@@ -362,7 +387,9 @@ function SessionInfo({ me, undoing, onLeave }: SessionInfoProps): JSX.Element {
             class="plain"
             disabled={undoing}
             title={undoing ? t.remove.first : undefined}
-            onClick={() => void logout().then(onLeave)}
+            onClick={() =>
+              void logout().then(onLeave, ({ message }: Error) => onFailure(new Error(t.logoutFailed(message))))
+            }
           >
             {t.logout}
           </button>

@@ -57,6 +57,11 @@ export function formatRouteHash({ view, key, prefix }: PageRoute): string {
     : `#${name}//${encodeURIComponent(toBase64(decodeJsonBytes(bytes)))}`;
 }
 
+/** Removes the open view and key from the page's address. */
+export function clearPageRoute(): void {
+  history.replaceState(null, '', location.pathname);
+}
+
 /** Makes the browser ask for confirmation before closing the page, while `loses` reports unsaved work. */
 export function useUnloadWarning(loses: () => boolean): void {
   useListener('beforeunload', (event) => {

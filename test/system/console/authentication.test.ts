@@ -250,7 +250,8 @@ describe.skipIf(browserPath === undefined)('console login', () => {
         await page.getByRole('button', { name: 'Save' }).click();
         await form.waitFor();
         await login(page, 'ann');
-        await page.getByText('root asked for this change, and now ann is logged in: nothing was changed.').waitFor();
+        await page.getByText('No role of ann lets it read keys').waitFor();
+        expect(await page.getByText('by root').count()).toBe(0);
         await page.context().close();
       });
       expect(await client.getText('config/kept')).toBe('as it was');

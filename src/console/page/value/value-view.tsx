@@ -25,8 +25,13 @@ interface Proto {
   readonly types: readonly string[];
   readonly type: string;
 }
+const noProto: Proto = { schema: '', types: [], type: '' };
 /** The protobuf schema used last, which is reused for the next key that is opened. */
-let lastProto: Proto = { schema: '', types: [], type: '' };
+let lastProto = noProto;
+
+export function forgetLastProto(): void {
+  lastProto = noProto;
+}
 
 export function ValueView({ pair, kind }: { pair: JsonKeyValue; kind: ValueKind }): JSX.Element {
   const forms = useMemo(() => availableFormats(pair, kind), [pair]);

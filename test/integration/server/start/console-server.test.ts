@@ -65,6 +65,19 @@ describe('member console with auth disabled', () => {
     expect((await ask(consoleOf(), 'me', {}, { peer })).status).toBe(status);
   });
 
+  it('serves nobody without TLS, not even a login, if the client port requires a certificate', async () => {
+    const tls = ['--cert-file=m.crt', '--key-file=m.key', '--listen-client-urls=https://127.0.0.1:1'];
+    const open = consoleOf(...tls, '--advertise-client-urls=https://127.0.0.1:1');
+    const closed = consoleOf(...tls, '--advertise-client-urls=https://127.0.0.1:1', '--trusted-ca-file=ca.crt');
+    for (const method of ['me', 'login'])
+      expect(await ask(closed, method, { name: 'root', password: 'secret' })).toMatchObject({
+        status: 401,
+        text: expect.stringContaining('requires a client certificate'),
+      });
+    expect(await ask(closed, 'me', {}, { secure: true })).toMatchObject({ status: 200 });
+    expect(await ask(open, 'me')).toMatchObject({ status: 200 });
+  });
+
   it('admits a remote client with a client certificate, but not with TLS alone', async () => {
     const statusOf = async (console: WebConsole, secure: boolean): Promise<number> =>
       (await ask(console, 'me', {}, { peer: '10.0.0.1:5', secure })).status;
