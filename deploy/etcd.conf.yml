@@ -31,10 +31,11 @@ auto-compaction-retention: 1h
 #   key-file: /etc/tsetcd/member.key
 #   trusted-ca-file: /etc/tsetcd/ca.crt
 #   client-cert-auth: true
+# Peers need a CA of their own: whoever has a certificate of that CA can read and change all data.
 # peer-transport-security:
-#   cert-file: /etc/tsetcd/member.crt
-#   key-file: /etc/tsetcd/member.key
-#   trusted-ca-file: /etc/tsetcd/ca.crt
+#   cert-file: /etc/tsetcd/peer-pki/member.crt
+#   key-file: /etc/tsetcd/peer-pki/member.key
+#   trusted-ca-file: /etc/tsetcd/peer-pki/ca.crt
 #   client-cert-auth: true
 
 # Metrics and health on a port of their own, for a scraper without a client certificate.

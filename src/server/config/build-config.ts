@@ -267,7 +267,7 @@ function buildRequestSettings({ text, number, bool, list }: FlagAccessors, gate:
     leaseCheckpointPersist: gate('LeaseCheckpointPersist'),
     fastLeaseKeepAlive: gate('FastLeaseKeepAlive'),
     enableGrpcGateway: bool('enable-grpc-gateway'),
-    cors: list('cors').length === 0 ? ['*'] : list('cors'),
+    cors: list('cors'),
     hostWhitelist: list('host-whitelist').length === 0 ? ['*'] : list('host-whitelist'),
   };
 }

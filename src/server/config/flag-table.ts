@@ -368,7 +368,7 @@ section('Security', (flag) => {
     `${peer}.skip-client-san-verification`,
   );
   tls('cipher-suites', 'strings', '', 'TLS cipher suites.', 'cipher-suites');
-  flag('cors', 'urls', '*', 'Origins allowed by CORS; * means all.');
+  flag('cors', 'urls', '', 'Origins of the web pages that may call this member; * means all.');
   flag('host-whitelist', 'strings', '*', 'Host headers accepted without TLS; * means all.');
   tls('tls-min-version', 'string', 'TLS1.2', 'Lowest TLS version: TLS1.2 or TLS1.3.', 'tls-min-version');
   tls('tls-max-version', 'string', '', 'Highest TLS version: TLS1.2 or TLS1.3.', 'tls-max-version');

@@ -16,6 +16,18 @@ export function buildTlsSettings({ text, number, bool, list }: FlagAccessors, re
   const peerTls = tlsConfig('peer-', { text, bool, list });
   checkPeerSchemes(peerTls, { list }, remarks);
   checkSchemes(clientTls, { list }, remarks);
+  const clientUrlFlags = [
+    'listen-client-urls',
+    'listen-client-http-urls',
+    'listen-metrics-urls',
+    'console-listen-urls',
+  ];
+  checkCaFile(
+    '',
+    clientTls,
+    clientUrlFlags.flatMap((name) => list(name)),
+  );
+  checkCaFile('peer-', peerTls, list('listen-peer-urls'));
 
   const suites = list('cipher-suites');
   if (list('listen-client-urls').some(isSecureUrl)) asSetup(() => checkHttp2CipherSuites(suites));
@@ -35,6 +47,17 @@ export function buildTlsSettings({ text, number, bool, list }: FlagAccessors, re
     tlsMaxVersion: parseTlsVersion(text('tls-max-version')),
     selfSignedCertValidityYears: number('self-signed-cert-validity'),
   } as const;
+}
+
+/** Without a CA file, any of the system's CAs could issue a certificate for the user root, or for a peer. */
+function checkCaFile(prefix: '' | 'peer-', tls: TlsConfig, urls: readonly string[]): void {
+  if (tls.clientCertAuth && tls.trustedCaFile === '' && urls.some(isSecureUrl))
+    throw new ConfigError(
+      'setup',
+      `--${prefix}client-cert-auth needs --${prefix}trusted-ca-file: name the CA that issues the certificates, or the system's CA bundle to trust all of its CAs`,
+      {},
+      { reason: 'trustedCaFileMissing' },
+    );
 }
 
 function tlsConfig(

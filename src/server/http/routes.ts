@@ -14,16 +14,15 @@ import {
 import { formatVersionResponse } from '../membership/member-json.ts';
 import type { HealthPages } from './health.ts';
 import { kvPathPrefix } from './kv-request.ts';
+import { allowsAnyOrigin, isFromForeignPage, isHostListed, isListedOrigin, type OriginRules } from './origins.ts';
 
-export interface HttpRoutesOptions {
+export interface HttpRoutesOptions extends OriginRules {
   readonly member: MemberFacade;
   readonly serverVersion: string;
   readonly health: HealthPages;
   /** Returns the metrics in Prometheus' text format. */
   readonly metrics: () => string;
   readonly log: Log;
-  readonly cors: readonly string[];
-  readonly hostWhitelist: readonly string[];
   /** Answers `/v3/…` and `/kv/…`, if the JSON gateway is enabled. */
   readonly gateway?: HttpHandler | undefined;
   readonly argv: readonly string[];
@@ -47,23 +46,22 @@ const kvHeaders = {
 /** Handles HTTP requests on the client port. */
 export function createClientHttpHandler(options: HttpRoutesOptions): HttpHandler {
   const { cors, hostWhitelist, health, log } = options;
-  const anyOrigin = cors.includes('*');
   const gatewayPath = options.gateway === undefined ? undefined : '/v3';
   const anyHost = hostWhitelist.includes('*');
   return (request, raw) => {
     if (rejectInvalidPath(request, raw)) return;
-    if (!request.secure && !anyHost && !hostAllowed(request.host, hostWhitelist)) {
+    if (!request.secure && !anyHost && !isHostListed(request.host, hostWhitelist)) {
       log.warn('rejecting HTTP request to prevent DNS rebinding attacks', { host: request.host });
       sendHttpResponse(raw, 421, plainTextContentType, unknownHost);
       return;
     }
-    if (isDisallowedOrigin(request, cors)) {
+    if (isFromForeignPage(request, options)) {
       log.warn('rejecting HTTP request from a foreign origin', { origin: request.headers.get('origin') ?? '' });
-      sendHttpResponse(raw, 403, plainTextContentType, '403 origin not allowed\n');
+      sendHttpResponse(raw, 403, plainTextContentType, '403 origin not allowed: list it in --cors\n');
       return;
     }
     const serveKv = request.path.startsWith(kvPathPrefix) ? options.gateway : undefined;
-    const response = withHeaders(raw, { ...corsHeaders(request, cors, anyOrigin), ...(serveKv && kvHeaders) });
+    const response = withHeaders(raw, { ...corsHeaders(request, cors), ...(serveKv && kvHeaders) });
     if (request.method === 'OPTIONS') {
       response.head(200, {});
       response.end();
@@ -253,49 +251,12 @@ function parseRequestTarget(target: string): { readonly path: string; readonly q
 /**
  * Whether this request may be upgraded to a WebSocket, by the same rules as for other possibly cross-origin requests.
  */
-export function mayUpgradeToWebSocket(
-  request: HttpRequest,
-  options: Pick<HttpRoutesOptions, 'cors' | 'hostWhitelist' | 'log'>,
-): boolean {
-  const { cors, hostWhitelist, log } = options;
-  const host = request.secure || hostWhitelist.includes('*') || hostAllowed(request.host, hostWhitelist);
-  if (host && !isDisallowedOrigin(request, cors)) return true;
+export function mayUpgradeToWebSocket(request: HttpRequest, options: OriginRules & { readonly log: Log }): boolean {
+  const { hostWhitelist, log } = options;
+  const host = request.secure || hostWhitelist.includes('*') || isHostListed(request.host, hostWhitelist);
+  if (host && !isFromForeignPage(request, options)) return true;
   log.warn('rejecting WebSocket request', { host: request.host, origin: request.headers.get('origin') ?? '' });
   return false;
-}
-
-/**
- * Whether a browser sent the request for a page of another origin that --cors does not allow.
- * Requests without Origin do not come from such pages; this server's own origin is allowed.
- */
-function isDisallowedOrigin(request: HttpRequest, cors: readonly string[]): boolean {
-  const origin = request.headers.get('origin');
-  if (origin === undefined || cors.includes('*')) return false;
-  const from = withPort(origin);
-  return (
-    from !== withPort(`${request.secure ? 'https' : 'http'}://${request.host}`) &&
-    !cors.some((c) => withPort(c) === from)
-  );
-}
-
-/** Browsers omit the scheme's default port; a value of `--cors` may contain it. */
-function withPort(origin: string): string {
-  const text = origin.toLowerCase();
-  return /:\d+$/.test(text)
-    ? text
-    : text.startsWith('https:')
-      ? `${text}:443`
-      : text.startsWith('http:')
-        ? `${text}:80`
-        : text;
-}
-
-/** Compares host names without port, in any case. */
-function hostAllowed(given: string, allowed: readonly string[]): boolean {
-  const host = given.toLowerCase();
-  const whitelist = allowed.map((h) => h.toLowerCase());
-  const name = host.startsWith('[') ? host.slice(1, host.indexOf(']')) : (host.split(':')[0] ?? '');
-  return whitelist.includes(name) || whitelist.includes(host);
 }
 
 const unknownHost = `
@@ -307,9 +268,9 @@ To fix this, choose one of the following options:
 - Use TLS on the client URL
 `;
 
-function corsHeaders(request: HttpRequest, cors: readonly string[], any: boolean): Readonly<Record<string, string>> {
+function corsHeaders(request: HttpRequest, cors: readonly string[]): Readonly<Record<string, string>> {
   const origin = request.headers.get('origin') ?? '';
-  const allowed = any ? '*' : cors.some((c) => withPort(c) === withPort(origin)) ? origin : undefined;
+  const allowed = allowsAnyOrigin(request, cors) ? '*' : isListedOrigin(origin, cors) ? origin : undefined;
   if (allowed === undefined) return {};
   return {
     'access-control-allow-methods': 'POST, GET, OPTIONS, PUT, DELETE',

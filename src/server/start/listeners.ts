@@ -363,8 +363,7 @@ async function createHttpRoutes(
     gateway === undefined
       ? undefined
       : (request, socket, head) => {
-          if (mayUpgradeToWebSocket(request, { cors: config.cors, hostWhitelist: config.hostWhitelist, log }))
-            upgradeGatewayWebSocket(gateway, request, socket, head);
+          if (mayUpgradeToWebSocket(request, routes)) upgradeGatewayWebSocket(gateway, request, socket, head);
           else socket.end('HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\nConnection: close\r\n\r\n');
         };
   const debugs = config.enablePprof || config.logLevel === 'debug';
@@ -381,6 +380,7 @@ async function createHttpRoutes(
     log,
     cors: config.cors,
     hostWhitelist: config.hostWhitelist,
+    advertiseClientUrls: config.advertiseClientUrls,
     argv: runtime.argv,
     profiles,
     revisionAt: (query) => times.answer(query),

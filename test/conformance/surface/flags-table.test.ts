@@ -13,6 +13,8 @@ const reasons = readFileSync(join(repoRoot, 'docs/reference/configuration.md'), 
 
 /** Converts a flag's default value from its notation in the table of etcd's flags to command-line syntax. */
 function asGiven(row: Readonly<Record<string, string>>): string {
+  // By default, etcd allows every origin, and tsetcd none.
+  if (row['name'] === '--cors') return '';
   const text = row['default'] ?? '';
   if (text.startsWith('(empty')) return '';
   return text.replace(/ \(=>.*\)$/, '').replace(/^""$/, '');

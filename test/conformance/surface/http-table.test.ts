@@ -73,7 +73,7 @@ describe('HTTP paths', () => {
   beforeAll(async () => {
     const [port = 0] = await freePorts(1);
     metricsUrl = `http://127.0.0.1:${port}`;
-    member = await startSingleMember({ args: ['--listen-metrics-urls', metricsUrl, '--enable-pprof'] });
+    member = await startSingleMember({ args: ['--listen-metrics-urls', metricsUrl, '--enable-pprof', '--cors=*'] });
   }, 60_000);
 
   const rows = surfaceTable('http').map(

@@ -10,6 +10,7 @@ const commonFlags = [
   '--unsafe-no-fsync',
   '--log-level=warn',
   '--bcrypt-cost=4',
+  '--cors=*',
   '--advertise-client-urls=http://127.0.0.1:1',
 ];
 

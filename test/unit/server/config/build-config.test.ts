@@ -28,7 +28,7 @@ describe('buildServerConfig: flag values', () => {
     ],
     ['raft-read-timeout', 'raftReadTimeoutMs', { '1s': 5000, '5001ms': 5001 }],
     ['raft-write-timeout', 'raftWriteTimeoutMs', { '1s': 5000, '5001ms': 5001 }],
-    ['cors', 'cors', { '': ['*'], 'http://a:1': ['http://a:1'] }],
+    ['cors', 'cors', { '': [], '*': ['*'], 'http://a:1': ['http://a:1'] }],
     ['host-whitelist', 'hostWhitelist', { '': ['*'], 'a,b': ['a', 'b'] }],
     ['metrics', 'metricsLevel', { extensive: 'extensive', basic: 'basic' }],
     ['max-learners', 'maxLearners', { 0: 0, 3: 3 }],

@@ -144,7 +144,6 @@ describe('server configuration', () => {
       compactionBatchLimit: 1000,
       compactionSleepMs: 10,
       autoCompactionMode: '',
-      cors: ['*'],
     });
     expect([...c.initialCluster]).toEqual([['default', ['http://localhost:2380']]]);
     expect(Object.isFrozen(c)).toBe(true);

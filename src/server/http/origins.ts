@@ -1,0 +1,65 @@
+/** Decides which web pages may call the client port. Programs send no `Origin`, and are not affected. */
+import { isIP } from 'node:net';
+import type { HttpRequest } from '../../wire/http.ts';
+import { kvPathPrefix } from './kv-request.ts';
+
+export interface OriginRules {
+  readonly cors: readonly string[];
+  readonly hostWhitelist: readonly string[];
+  readonly advertiseClientUrls?: readonly string[] | undefined;
+}
+
+/** Without `--cors`, any page may read these, as in etcd. They need no login either. */
+const publicPathPattern = /^\/(health|version|metrics|(livez|readyz)(\/[\w-]+)?)(\?|$)/;
+
+/** Whether a page of any origin may send this request, and read the response. */
+export function allowsAnyOrigin({ path }: HttpRequest, cors: readonly string[]): boolean {
+  return cors.length === 0 ? publicPathPattern.test(path) : cors.includes('*');
+}
+
+export function isListedOrigin(origin: string, cors: readonly string[]): boolean {
+  return cors.some((listed) => withPort(listed) === withPort(origin));
+}
+
+/** Whether a browser sent the request for a page that is neither this member's nor allowed by `--cors`. */
+export function isFromForeignPage(request: HttpRequest, rules: OriginRules): boolean {
+  const { headers, host, path, secure } = request;
+  const { cors } = rules;
+  if (allowsAnyOrigin(request, cors)) return false;
+  // PowerShell calls itself Mozilla too.
+  const isBrowser = /^Mozilla\/(?!.*PowerShell)/.test(headers.get('user-agent') ?? '');
+  const own = `${secure ? 'https' : 'http'}://${host}`;
+  // A browser sends no `Origin` with a GET for the page's own origin, and only `/kv` returns keys for a GET.
+  const origin = headers.get('origin') ?? (isBrowser && path.startsWith(kvPathPrefix) ? own : undefined);
+  if (origin === undefined || isListedOrigin(origin, cors)) return false;
+  // TLS proves the name, also if it ends at a proxy in front of this member.
+  if (withPort(origin) === withPort(`https://${host}`)) return !secure && cors.length > 0;
+  if (withPort(origin) !== withPort(own)) return true;
+  // Libraries send the server's URL as a WebSocket's origin. A page cannot change its `User-Agent` there.
+  return (isBrowser || !headers.has('upgrade')) && mayBeReboundName(host, rules);
+}
+
+/** Anybody can point a public name at this member (DNS rebinding), but not an address or a name without a dot. */
+function mayBeReboundName(host: string, { hostWhitelist, advertiseClientUrls = [] }: OriginRules): boolean {
+  const name = parseHostName(host);
+  if (isIP(name) !== 0 || !name.includes('.')) return false;
+  const advertised = advertiseClientUrls.map((url) => parseHostName(url.replace(/^[a-z]+:\/\//, '')));
+  return !isHostListed(host, [...hostWhitelist, ...advertised]);
+}
+
+/** Compares host names without port, in any case. */
+export function isHostListed(host: string, names: readonly string[]): boolean {
+  const listed = names.map((name) => name.toLowerCase());
+  return listed.includes(parseHostName(host)) || listed.includes(host.toLowerCase());
+}
+
+function parseHostName(host: string): string {
+  return (host.startsWith('[') ? host.slice(1, host.indexOf(']')) : (host.split(':')[0] ?? '')).toLowerCase();
+}
+
+/** Browsers omit the scheme's default port; a value of `--cors` may contain it. */
+function withPort(origin: string): string {
+  const text = origin.toLowerCase();
+  if (/:\d+$/.test(text)) return text;
+  return text.startsWith('https:') ? `${text}:443` : text.startsWith('http:') ? `${text}:80` : text;
+}
