@@ -25,6 +25,8 @@ export interface ApplyResult {
 export interface AuthInfo {
   readonly username: string;
   readonly revision: number;
+  /** The `passwordStamp` of the login, if the token is a JWT that has one. */
+  readonly passwordStamp?: string | undefined;
 }
 
 /**

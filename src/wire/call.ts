@@ -40,7 +40,14 @@ export interface CallPeerInfo {
   /**
    * For a call made on behalf of a waiting client: the user of the original request, whose token may have expired since.
    */
-  readonly user?: string | undefined;
+  readonly user?: CallerLogin | undefined;
+}
+
+/** Who made a long-running call. Unlike the call's token, this does not expire. */
+export interface CallerLogin {
+  readonly username: string;
+  /** Identifies the password with which the user logged in. Undefined for the user of a client certificate. */
+  readonly passwordStamp: string | undefined;
 }
 
 /** Identifies the connection of a call, also for calls through the JSON gateway. */

@@ -3,6 +3,7 @@ import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { sleep } from '../support/wait.mjs';
+import { authChange } from './auth-change.mjs';
 import { catchUp } from './catch-up.mjs';
 import { controlPlane } from './control-plane.mjs';
 import { largeStore } from './large-store.mjs';
@@ -193,6 +194,7 @@ export function workloadsFor(count) {
     'leader-change': leaderChange(count),
     secure: secure(count),
     'put-cost': putCost(count),
+    'auth-change': authChange(count),
     ...controlPlane(count),
     ...muchAtOnce(count),
     ...catchUp(count),

@@ -4,10 +4,13 @@
  */
 import type { InternalRaftRequest } from '../../api/gen/etcdserverpb.ts';
 import type { Status } from '../../api/status.ts';
-import type { CallMetadata, CallPeerInfo } from '../../wire/call.ts';
+import type { CallerLogin, CallMetadata, CallPeerInfo } from '../../wire/call.ts';
 import type { ApplyResult, AuthInfo, RaftRequest } from '../../api/proposal.ts';
 
 export type LoggedPasswordResult = 'pending' | { readonly request: InternalRaftRequest } | { readonly error: Status };
+
+/** The users whom a change of the auth state may have cost their login, or a permission to read. */
+export type AffectedUsers = readonly string[] | 'all';
 
 export interface AuthStore {
   readonly enabled: boolean;
@@ -22,6 +25,15 @@ export interface AuthStore {
    * caller gave neither.
    */
   authInfo(metadata: CallMetadata, peer: CallPeerInfo): { error: Status | undefined; info: AuthInfo | undefined };
+  /**
+   * Identifies the caller of a call that may outlast its token. Undefined if `authInfo` finds no user, or a JWT from
+   * before a change of users or roles.
+   */
+  loginOf(metadata: CallMetadata, peer: CallPeerInfo): CallerLogin | undefined;
+  /** Whether the user still exists, and still has the password of this login. */
+  isLoginValid(login: CallerLogin): boolean;
+  /** Calls `listener` during each change of the auth state, before any later entry is applied. */
+  onChange(listener: (affected: AffectedUsers) => void): void;
   /**
    * The raft index that a member must have applied to recognize the call's token; 0 = none. A lagging member waits for
    * that index instead of rejecting a valid token.

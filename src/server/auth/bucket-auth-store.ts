@@ -10,6 +10,7 @@
  * was identified. If the revision is newer when the request is applied, it is refused, since the
  * user may have changed (G-A-2).
  */
+import { createHash } from 'node:crypto';
 import { type Permission, Permission_Type, Role, User } from '../../api/gen/authpb.ts';
 import {
   AuthenticateResponse,
@@ -32,10 +33,10 @@ import { pdqsort } from '../../base/pdqsort.ts';
 import { compareBytes, emptyBytes, equalBytes, sortStringsByUtf8, utf8Bytes, utf8Text } from '../../base/bytes.ts';
 import { mustExist } from '../../base/invariant.ts';
 import type { Log } from '../../base/log.ts';
-import type { CallMetadata, CallPeerInfo } from '../../wire/call.ts';
+import type { CallerLogin, CallMetadata, CallPeerInfo } from '../../wire/call.ts';
 import type { ApplyResult, AuthInfo, RaftRequest } from '../../api/proposal.ts';
 import type { Backend, BucketName } from '../../store/backend.ts';
-import type { AuthStore, LoggedPasswordResult } from './auth-store.ts';
+import type { AffectedUsers, AuthStore, LoggedPasswordResult } from './auth-store.ts';
 import { LoggedPasswordHasher } from './logged-passwords.ts';
 import type { PasswordHasherFailure, PasswordHasher } from './password-hasher.ts';
 import { isValidPermissionRange, UserPermissions } from './permissions.ts';
@@ -90,6 +91,7 @@ export class BucketAuthStore implements AuthStore {
    * changes.
    */
   readonly #permissions = new Map<string, UserPermissions>();
+  readonly #listeners: ((affected: AffectedUsers) => void)[] = [];
   #enabled = false;
   #revision = 0;
   /**
@@ -133,11 +135,21 @@ export class BucketAuthStore implements AuthStore {
 
   authInfo(metadata: CallMetadata, peer: CallPeerInfo): { error: Status | undefined; info: AuthInfo | undefined } {
     if (!this.#enabled) return { error: undefined, info: undefined };
-    if (peer.user !== undefined) return { error: undefined, info: { username: peer.user, revision: this.#revision } };
+    if (peer.user !== undefined) {
+      const { username, passwordStamp } = peer.user;
+      return this.#hasPassword(username, passwordStamp)
+        ? { error: undefined, info: { username, revision: this.#revision } }
+        : { error: errors.invalidAuthToken, info: undefined };
+    }
     const token = extractToken(metadata);
     if (token !== undefined) {
       const info = token === '' ? undefined : this.#tokens.info(token, this.#revision);
-      if (info !== undefined) return { error: undefined, info };
+      // A token with a later revision may be for a password that this member has not applied yet. An outdated one gets
+      // the error that etcd gives it for keys.
+      if (info !== undefined)
+        return info.revision < this.#revision && !this.#hasPassword(info.username, info.passwordStamp)
+          ? { error: errors.authOldRevision, info: undefined }
+          : { error: undefined, info };
       this.#log.warn('invalid auth token', { 'remote-addr': peer.address });
       return { error: errors.invalidAuthToken, info: undefined };
     }
@@ -145,6 +157,23 @@ export class BucketAuthStore implements AuthStore {
     // (security rule S-011).
     const username = this.#certificateUsers && !peer.viaGateway ? peer.commonName : undefined;
     return { error: undefined, info: username === undefined ? undefined : { username, revision: this.#revision } };
+  }
+
+  loginOf(metadata: CallMetadata, peer: CallPeerInfo): CallerLogin | undefined {
+    const { info } = this.authInfo(metadata, peer);
+    if (info === undefined || info.revision < this.#revision) return undefined;
+    const { username } = info;
+    if (extractToken(metadata) === undefined) return { username, passwordStamp: undefined };
+    const issuedStamp = info.revision > this.#revision ? info.passwordStamp : undefined;
+    return { username, passwordStamp: issuedStamp ?? this.#passwordStamp(username) };
+  }
+
+  isLoginValid({ username, passwordStamp }: CallerLogin): boolean {
+    return this.#users.has(username) && this.#hasPassword(username, passwordStamp);
+  }
+
+  onChange(listener: (affected: AffectedUsers) => void): void {
+    this.#listeners.push(listener);
   }
 
   tokenIndex(metadata: CallMetadata): number {
@@ -224,8 +253,11 @@ export class BucketAuthStore implements AuthStore {
       return successResult(AuthUserListResponse.encode({ users: namesOf(this.#users) }));
     if (r.authRoleList !== undefined)
       return successResult(AuthRoleListResponse.encode({ roles: namesOf(this.#roles) }));
+    const affected = this.#findAffectedUsers(r);
     const error = this.#change(r);
-    return error === undefined ? successResult(emptyBytes) : errorResult(error);
+    if (error !== undefined) return errorResult(error);
+    for (const listener of this.#listeners) listener(affected);
+    return successResult(emptyBytes);
   }
 
   prepare(
@@ -273,6 +305,7 @@ export class BucketAuthStore implements AuthStore {
       const user = this.#users.get(name);
       if (user === undefined || !equalBytes(user.password, password)) this.#tokens.invalidateUser(name);
     }
+    for (const listener of this.#listeners) listener('all');
   }
 
   close(): void {
@@ -281,6 +314,21 @@ export class BucketAuthStore implements AuthStore {
   }
 
   // Requests that change the auth state.
+
+  /** Call this before the request is applied, since deleting a role also takes it from its users. */
+  #findAffectedUsers(r: InternalRaftRequest): AffectedUsers {
+    if (!this.#enabled) return r.authEnable === undefined ? [] : 'all';
+    const username = (r.authUserDelete ?? r.authUserChangePassword ?? r.authUserRevokeRole)?.name;
+    if (username !== undefined) return [username];
+    // A grant replaces the role's permission for the same range.
+    const { name, perm } = r.authRoleGrantPermission ?? {};
+    const mayReplaceRead = perm?.permType !== Permission_Type.READ && perm?.permType !== Permission_Type.READWRITE;
+    const role = (r.authRoleRevokePermission ?? r.authRoleDelete)?.role ?? (mayReplaceRead ? name : undefined);
+    const holders: string[] = [];
+    if (role !== undefined)
+      for (const [holder, { roles }] of this.#users) if (roles.includes(role)) holders.push(holder);
+    return holders;
+  }
 
   #change(r: InternalRaftRequest): Status | undefined {
     if (r.authEnable !== undefined) return this.#enable();
@@ -485,6 +533,7 @@ export class BucketAuthStore implements AuthStore {
     const { error, token } = this.#tokens.assign({
       username: r.name,
       revision: this.#revision,
+      passwordStamp: this.#passwordStamp(r.name),
       index,
       prefix: r.simpleToken,
     });
@@ -492,6 +541,17 @@ export class BucketAuthStore implements AuthStore {
   }
 
   // Passwords.
+
+  /** Undefined if the user does not exist. */
+  #passwordStamp(username: string): string | undefined {
+    const user = this.#users.get(username);
+    return user && stampPasswordHash(user.password);
+  }
+
+  /** @param stamp  undefined if no password is known, as with a certificate, or a JWT that etcd has issued */
+  #hasPassword(username: string, stamp: string | undefined): boolean {
+    return stamp === undefined || stamp === this.#passwordStamp(username);
+  }
 
   #hash(name: string, password: string, done: (error: Status | undefined, hash: string) => void): void {
     if (password.length < shortPasswordLength)
@@ -513,6 +573,8 @@ export class BucketAuthStore implements AuthStore {
       this.#refuse(who, 'the user has no password', errors.noPasswordUser, done);
       return;
     }
+    // An unset variable in a script gives a user this password.
+    if (password === '') return this.#refuse(who, 'empty password', errors.authFailed, done);
     const compare = (hash: string): void => {
       this.#hasher.compare(password, hash, (failure, matches) => {
         if (failure !== undefined) done(hasherStatus(failure));
@@ -640,6 +702,19 @@ function extractToken(metadata: CallMetadata): string | undefined {
   if (values === undefined || values.length === 0) return undefined;
   const value = values.length === 1 ? values[0] : '';
   return typeof value === 'string' ? value.replace(/^bearer +/i, '') : '';
+}
+
+const passwordStamps = new WeakMap<Uint8Array, string>();
+
+/**
+ * A digest of a password hash. It changes whenever a password is set, even the same one, because the hash is salted.
+ * Without that salt, it does not help to guess the password.
+ */
+function stampPasswordHash(hash: Uint8Array): string {
+  let stamp = passwordStamps.get(hash);
+  if (stamp === undefined)
+    passwordStamps.set(hash, (stamp = createHash('sha256').update(hash).digest().toString('base64url', 0, 12)));
+  return stamp;
 }
 
 /** Decodes the password hash in a request, for storing. Without a hash, the user cannot log in. */

@@ -87,12 +87,12 @@ export class JwtTokenProvider extends StatelessTokenProvider {
     checkKeyType(this.#publicKey, this.#method);
   }
 
-  assign(of: { readonly username: string; readonly revision: number }): {
+  assign(of: AuthInfo): {
     error: Status | undefined;
     token: () => string;
   } {
     if (this.#secret === undefined && this.#privateKey === undefined) return { error: verifyOnly, token: () => '' };
-    return { error: undefined, token: () => this.#sign(of.username, of.revision) };
+    return { error: undefined, token: () => this.#sign(of) };
   }
 
   info(token: string): AuthInfo | undefined {
@@ -111,18 +111,19 @@ export class JwtTokenProvider extends StatelessTokenProvider {
   }
 
   #claimsToAuthInfo(claims: Readonly<Record<string, unknown>>): AuthInfo | undefined {
-    const { username, revision, exp, nbf } = claims;
+    const { username, revision, stamp, exp, nbf } = claims;
     const nowSeconds = this.#clock.wall() / 1000;
     if (typeof exp !== 'number' || !(exp > nowSeconds)) return undefined;
     if (nbf !== undefined && (typeof nbf !== 'number' || !(nbf <= nowSeconds))) return undefined;
     if (typeof username !== 'string' || typeof revision !== 'number') return undefined;
     if (!Number.isSafeInteger(revision) || revision < 0) return undefined;
-    return { username, revision };
+    return typeof stamp === 'string' ? { username, revision, passwordStamp: stamp } : { username, revision };
   }
 
-  #sign(username: string, revision: number): string {
+  /** etcd's claims are `exp`, `revision` and `username`. It ignores `stamp`. */
+  #sign({ username, revision, passwordStamp: stamp }: AuthInfo): string {
     const exp = Math.floor((this.#clock.wall() + this.#ttlMs) / 1000);
-    const content = `${this.#header}.${base64url(JSON.stringify({ exp, revision, username }))}`;
+    const content = `${this.#header}.${base64url(JSON.stringify({ exp, revision, stamp, username }))}`;
     return `${content}.${this.#signature(content).toString('base64url')}`;
   }
 

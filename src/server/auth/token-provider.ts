@@ -14,6 +14,7 @@ export interface TokenProvider {
   assign(of: {
     readonly username: string;
     readonly revision: number;
+    readonly passwordStamp?: string | undefined;
     readonly index: number;
     readonly prefix: string;
   }): {
@@ -44,7 +45,7 @@ export abstract class StatelessTokenProvider implements TokenProvider {
     return 0;
   }
 
-  /** Nothing to do: the auth revision has increased, so older tokens are rejected. */
+  /** Nothing to do: the auth store rejects a token whose password stamp is outdated. */
   invalidateUser(): void {}
   enable(): void {}
   disable(): void {}

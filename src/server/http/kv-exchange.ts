@@ -176,9 +176,10 @@ export class KvExchange {
   #waitForChange(range: { key: Uint8Array; rangeEnd?: Uint8Array }, revision: number): Promise<boolean> {
     // A member without a leader would miss changes, so it must end the wait.
     const metadata = { ...this.#options.metadata, hasleader: 'true' };
-    // The wait may outlast the token, which a read has just checked. Later calls still check the user's permissions.
+    // The wait may outlast the token, which a read has just checked. Later calls still check the user's password and
+    // permissions.
     const { peer } = this.#options;
-    const user = peer && this.#host.auth?.authInfo(toCallMetadata(metadata), peer).info?.username;
+    const user = peer && this.#host.auth?.loginOf(toCallMetadata(metadata), peer);
     this.#options = { ...this.#options, peer: peer && { ...peer, user } };
     const stream = this.#channel.stream(Watch.watch, { ...this.#options, metadata });
     return new Promise((resolve, reject) => {

@@ -162,6 +162,12 @@ export class WatchStream {
     return notifiedRev === 0 || !w.synced || w.startRev > rev ? 0 : rev;
   }
 
+  /** The revision up to which this watcher has received all events, even if it is behind; 0 if that is unknown. */
+  deliveredRev(w: Watcher): number {
+    if (w.synced) return this.#progressOf(w);
+    return (w.kept === undefined ? w.nextRev : (w.kept.events[0]?.modRev ?? 1)) - 1;
+  }
+
   /**
    * Adds a watcher to the stream. If `id` is 0, the next unused id is assigned, counting from 0. This succeeds even if
    * the start revision is compacted; the watcher's first delivery then reports `compactRev`.

@@ -22,7 +22,7 @@ import {
   lockWaiterKey,
   findPrecedingWaiter,
 } from '../../client/concurrency/wait-queue.ts';
-import type { UnaryCall } from '../../wire/call.ts';
+import type { CallerLogin, UnaryCall } from '../../wire/call.ts';
 import { InProcessChannel } from '../../wire/in-process.ts';
 import { noopCallObserver } from '../../wire/observer.ts';
 import type { ServiceContext } from './context.ts';
@@ -51,6 +51,8 @@ export interface WaitQueueEntry {
   readonly response: TxnResponse;
 }
 
+type Caller = Pick<UnaryCall, 'method' | 'metadata' | 'peer'>;
+
 export class LockElectionContext {
   readonly context: ServiceContext;
   readonly #channel: InProcessChannel;
@@ -62,6 +64,8 @@ export class LockElectionContext {
    * The last one to leave deletes the key.
    */
   readonly #waitingCalls = new Map<string, { count: number; written?: WaitQueueEntry; hasTimedOut?: boolean }>();
+  /** Creates a client for the same user that outlasts a password change, so that a refused waiter leaves its queue. */
+  readonly #cleanupClients = new WeakMap<Client, () => Client>();
 
   constructor(context: ServiceContext, onHandlerError: ((error: unknown) => void) | undefined) {
     const { table, member, audit } = context;
@@ -77,14 +81,19 @@ export class LockElectionContext {
 
   /**
    * A client that calls this member on behalf of a caller. The caller may wait for longer than its token is valid, so
-   * the token is checked only once, when the client is created.
+   * the token is checked only once, when the client is created. The client works until the user's password changes.
    */
-  client({ method, metadata, peer }: Pick<UnaryCall, 'method' | 'metadata' | 'peer'>): Client {
+  client(call: Caller): Client {
+    // Without a login, the token is passed on as it is, so that the KV service refuses it.
+    const user = this.context.member.auth.loginOf(call.metadata, call.peer);
+    const client = this.#connect(call, user);
+    if (user?.passwordStamp !== undefined)
+      this.#cleanupClients.set(client, () => this.#connect(call, { ...user, passwordStamp: undefined }));
+    return client;
+  }
+
+  #connect({ method, metadata, peer }: Caller, user: CallerLogin | undefined): Client {
     const channel = this.#channel;
-    const { auth } = this.context.member;
-    const { info } = auth.authInfo(metadata, peer);
-    // A JWT from before a change of users or roles is passed on as it is, so that the KV service refuses it.
-    const user = info !== undefined && info.revision >= auth.revision ? info.username : undefined;
     const caller = { metadata, peer: { ...peer, within: method, user } };
     return new Client({
       endpoints: [channel.endpoint],
@@ -202,15 +211,16 @@ export class LockElectionContext {
     } catch (error) {
       const { written, hasTimedOut } = calls;
       if (!uncount() || (written === undefined && !hasTimedOut)) throw error;
+      const cleanup = this.#cleanupClients.get(client)?.() ?? client;
       const leave = async (): Promise<void> => {
         // If the lease was created for this call, no retry of the call can be using the key.
-        if (wanted.lease === 0n) return deleteWaiterKey(client, key, written?.revision, {});
-        if (written !== undefined) return leaveQueue(client, written);
-        const revision = (await client.getOne(key))?.createRevision;
+        if (wanted.lease === 0n) return deleteWaiterKey(cleanup, key, written?.revision, {});
+        if (written !== undefined) return leaveQueue(cleanup, written);
+        const revision = (await cleanup.getOne(key))?.createRevision;
         if (revision === undefined) return;
         const laterCalls = this.#waitingCalls.get(keyText);
         if (laterCalls !== undefined) laterCalls.hasTimedOut = true;
-        else await leaveQueue(client, { prefix, key, revision, writtenAt: revision });
+        else await leaveQueue(cleanup, { prefix, key, revision, writtenAt: revision });
       };
       const leaves = this.#retries.run(leave, (failure) => this.#isOutage(failure));
       await leaves.catch((failure: unknown) =>

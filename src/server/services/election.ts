@@ -87,13 +87,17 @@ async function observe(
     abort.abort();
     drained();
   });
+  const { auth } = calls.context.member;
+  const [wasEnabled, authRevision] = [auth.enabled, auth.revision];
+  const client = calls.client(scope.call);
   try {
-    for await (const response of observeLeaderWithHeaders(calls.client(scope.call), waitQueuePrefix(name), {
-      signal: abort.signal,
-    }))
+    for await (const response of observeLeaderWithHeaders(client, waitQueuePrefix(name), { signal: abort.signal }))
       if (!scope.call.send(response) && !scope.over) await new Promise<void>((resolve) => (drained = resolve));
   } catch (error) {
     if (toUnknownStatus(error) === errors.stopped) scope.fail(errors.stopped);
+    // An observer that has lost its access is told why.
+    else if (error instanceof RpcError && (auth.enabled !== wasEnabled || auth.revision !== authRevision))
+      scope.fail(error.status);
   }
   // As in etcd: if the server cannot observe, for example without permission, the stream ends
   // without an error.

@@ -17,7 +17,7 @@ import {
 } from '../../api/gen/etcdserverpb.ts';
 import { Watch, type MethodDef } from '../../api/gen/methods.ts';
 import { createProtoCodec, ProtoReader, type ProtoCodec } from '../../api/proto-io.ts';
-import { errors, formatGrpcStatus } from '../../api/status.ts';
+import { errors, formatGrpcStatus, noConnectionStatus } from '../../api/status.ts';
 import type { Timer } from '../../base/clock.ts';
 import { compareBytes } from '../../base/bytes.ts';
 import { areFailpointsEnabled, failpointWithCallback } from '../../base/failpoint.ts';
@@ -25,6 +25,7 @@ import { CooperativeScheduler, type CooperativeTask } from '../../base/slicing/c
 import type { WatchEvent } from '../mvcc/types.ts';
 import { toWatchKeyRange } from '../../store/key-ranges.ts';
 import type { ServiceContext } from './context.ts';
+import { WatchAccess, WatchAccessGuard } from './watch-access.ts';
 import { WatchEventBatcher, batchingWatchStreamsMax, parseWatchBatchDelayMs } from './watch-event-batcher.ts';
 import { RequestPacer } from './request-pacer.ts';
 import type { GuardedStreamRequest, StreamCallScope } from './stream-scope.ts';
@@ -56,6 +57,7 @@ export function registerWatchService(context: ServiceContext): void {
     encoder: new WatchEventEncoder(),
     turns: new CooperativeScheduler(context.member.clock),
     pacer: new RequestPacer(context.member.clock),
+    guard: new WatchAccessGuard(context.member.auth, context.member.clock),
     gathering: 0,
     compacted: 0,
   };
@@ -69,6 +71,7 @@ interface SharedWatchState {
   readonly encoder: WatchEventEncoder;
   readonly turns: CooperativeScheduler;
   readonly pacer: RequestPacer;
+  readonly guard: WatchAccessGuard;
   /** Number of streams that batch their events with a `WatchEventBatcher`. */
   gathering: number;
   /** Number of watchers that were cancelled by a compaction and whose ids are still in use. */
@@ -90,6 +93,7 @@ class WatchSession {
   readonly #scope: StreamCallScope<WatchRequest, WatchResponse>;
   readonly #shared: SharedWatchState;
   readonly #stream: WatchStream;
+  readonly #access: WatchAccess;
   readonly #watcherExtras = new Map<number, WatcherExtras>();
   /** Maps client watch IDs that `WatchHub` cannot use (negative, or beyond 2^53) to the IDs that it uses instead. */
   #aliases: Map<bigint, number> | undefined;
@@ -113,6 +117,8 @@ class WatchSession {
     this.#shared = shared;
     this.#stream = context.member.kv.watchers.open((d) => this.#deliver(d));
     const { call } = scope;
+    this.#access = new WatchAccess(call, this.#stream, () => this.#endForLostAccess());
+    shared.guard.add(this.#access);
     this.#stream.owner = connectionKey(call.peer);
     this.#stream.onScanned = (rows) => context.clients.countScanned(call, rows);
     const listed = context.clients.watchStreams.add({ caller: call, stream: this.#stream });
@@ -137,6 +143,7 @@ class WatchSession {
       this.#progressTimer?.cancel();
       this.#countCompacted(-this.#compacted);
       context.clients.watchStreams.delete(listed);
+      shared.guard.delete(this.#access);
       this.#stream.close();
     });
   }
@@ -171,6 +178,7 @@ class WatchSession {
 
   #create(request: WatchCreateRequest): void {
     const { member } = this.#context;
+    this.#shared.guard.identify(this.#access);
     // Interpret the range exactly as the permission check did.
     const { key, end } = toWatchKeyRange(request.key, request.rangeEnd);
     if (end !== undefined && end.length > 0 && compareBytes(key, end) >= 0)
@@ -272,9 +280,24 @@ class WatchSession {
     });
   }
 
+  /**
+   * Ends the stream, so that the client resumes the watches that it still may have. One without events would resume at
+   * its start, so if that is compacted, it first gets a progress notification.
+   */
+  #endForLostAccess(): void {
+    const { compactRev } = this.#context.member.kv;
+    this.#batcher?.flush();
+    for (const watcher of this.#stream.watchers.values()) {
+      if ((watcher.startRev || watcher.createdRev) >= compactRev) continue;
+      const rev = this.#stream.deliveredRev(watcher);
+      if (rev > 0 && rev + 1 >= compactRev) this.#write({ watcher, events: [], rev, compactRev: 0 });
+    }
+    this.#scope.fail(noConnectionStatus);
+  }
+
   #deliver(d: WatchDelivery): boolean {
     if (this.#scope.over) return true;
-    if (this.#full) return false;
+    if (this.#full || this.#access.isWithheld) return false;
     if (this.#batcher?.take(d) !== true) this.#writeTimed(d);
     return true;
   }

@@ -5,10 +5,12 @@ import { createHmac, generateKeyPairSync, sign, type KeyObject } from 'node:cryp
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { KV } from '../../../../src/api/gen/methods.ts';
+import { Auth, KV } from '../../../../src/api/gen/methods.ts';
 import type { RpcError } from '../../../../src/api/status.ts';
+import { connect } from '../../../../src/client/index.ts';
 import { connectGrpcJs } from '../../../../src/wire/grpc-js-channel.ts';
 import type { Channel } from '../../../../src/wire/channel.ts';
+import { ProcessCluster } from '../../../support/cluster.ts';
 import { startSingleMember, referenceProgram, scratch } from '../../../support/member.ts';
 import { methodOf } from './steps.ts';
 
@@ -203,4 +205,29 @@ describe.skipIf(referenceProgram('etcd') === undefined)('JWT validation compared
     },
     120_000,
   );
+});
+
+it.skipIf(referenceProgram('etcd') === undefined)("members of a mixed cluster accept each other's JWTs", async () => {
+  const args = ['--bcrypt-cost=4', `--auth-token=jwt,sign-method=HS256,priv-key=${secretFile}`];
+  const cluster = await ProcessCluster.start({ kinds: ['etcd', 'tsetcd'], args });
+  ends.push(() => cluster.remove());
+  const at = ({ endpoint }: { endpoint: string }, token?: string) => {
+    const client = connect({ endpoints: [endpoint], token });
+    ends.push(() => client.close());
+    return client;
+  };
+  const setup = at(cluster.members[0]!);
+  await setup.call(Auth.userAdd, { name: 'root', password: 'secret' });
+  await setup.call(Auth.userGrantRole, { user: 'root', role: 'root' });
+  await setup.call(Auth.authEnable, {});
+  let roles = 0;
+  for (const issuer of cluster.members)
+    for (const asked of cluster.members) {
+      const { token } = await at(issuer).call(Auth.authenticate, { name: 'root', password: 'secret' });
+      const client = at(asked, token);
+      await client.get('key');
+      // The second change is made with an outdated revision, so tsetcd compares the token's password stamp.
+      for (let i = 0; i < 2; i++) await client.call(Auth.roleAdd, { name: `role${roles++}` });
+      expect((await client.call(Auth.roleList, {})).roles).toHaveLength(roles);
+    }
 });

@@ -97,7 +97,11 @@ export class StepGenerator {
   #request(): [string, object] {
     const x = this.#r.u32() % 100;
     if (x < 12)
-      return ['Authenticate', { name: this.#user(), password: this.#often(passwords.slice(0, 1), passwords) }];
+      // Only etcd accepts a login with an empty password.
+      return [
+        'Authenticate',
+        { name: this.#user(), password: this.#often(passwords.slice(0, 1), passwords) || 'wrong' },
+      ];
     if (x < 40) return this.#admin();
     return this.#data();
   }

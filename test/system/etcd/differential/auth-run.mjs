@@ -18,7 +18,8 @@ export async function authRun(pair, rng, steps) {
     return answer;
   };
   const login = async (name) => {
-    const password = rng.chance(0.9) ? 'pw' : rng.pick(passwords);
+    // Only etcd accepts a login with an empty password.
+    const password = rng.chance(0.9) ? 'pw' : rng.pick(passwords) || 'wrong';
     const both = await pair.tokens(name, password);
     if (both !== undefined) tokens.set(name, both);
   };

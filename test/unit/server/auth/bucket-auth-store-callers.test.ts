@@ -103,7 +103,7 @@ describe('BucketAuthStore.authInfo', () => {
 
   it('uses the user of an internal call even if the token is invalid', () => {
     const store = enabled();
-    const peer = { ...from('other'), user: 'ann' };
+    const peer = { ...from('other'), user: { username: 'ann', passwordStamp: undefined } };
     expect(store.authInfo(metadata('token', 'odd'), peer)).toEqual({
       error: undefined,
       info: { username: 'ann', revision: store.revision },

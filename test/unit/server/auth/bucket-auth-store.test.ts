@@ -373,9 +373,12 @@ describe('BucketAuthStore: passwords', () => {
     const outcomes: (Status | undefined)[] = [];
     store.prepare({ authenticate: { name: 'u', password: 'wrong' } }, (error) => outcomes.push(error));
     store.prepare({ authenticate: { name: 'nobody', password: 'wrong' } }, (error) => outcomes.push(error));
-    store.prepare({ authenticate: { name: 'nobody', password: '' } }, (error) => outcomes.push(error));
-    expect(outcomes).toEqual([errors.authFailed, errors.authFailed, errors.authFailed]);
-    expect(compared).toHaveLength(3);
+    expect(compared).toHaveLength(2);
+    // An empty password is refused for both alike.
+    for (const name of ['u', 'nobody'])
+      store.prepare({ authenticate: { name, password: '' } }, (error) => outcomes.push(error));
+    expect(outcomes).toEqual(Array(4).fill(errors.authFailed));
+    expect(compared).toHaveLength(2);
   });
 
   it('rechecks a login if the password changed during the comparison', () => {

@@ -219,6 +219,9 @@ export class RaftlessMember implements MemberFacade {
 
 /** An auth store with authentication disabled, which permits everything. */
 export const noAuth: AuthStore = {
+  loginOf: () => undefined,
+  isLoginValid: () => true,
+  onChange: () => {},
   enabled: false,
   revision: 1,
   authInfo: () => ({ error: undefined, info: undefined }),
