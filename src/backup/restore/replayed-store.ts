@@ -107,8 +107,10 @@ export interface BackupChangeLog {
   readonly next: FirstChangeAfterTarget | undefined;
   /** The times of the base and of the changes, including those after the target. */
   readonly stamps: readonly RevisionStamp[];
-  /** TTLs of leases that were granted, revoked or expired after the base backup; 0 if the lease no longer exists. */
+  /** The TTLs that were recorded after the base backup. */
   readonly leases: ReadonlyMap<bigint, number>;
+  /** Leases that were recorded as revoked or expired, which may have happened after the target. */
+  readonly ended: ReadonlySet<bigint>;
   /** Leases attached to changed keys for which no TTL was recorded. The base backup may have their TTLs. */
   readonly untimed: ReadonlySet<bigint>;
   /** The cluster's compaction revision at the restore target; 0 if no compaction was recorded. */
@@ -294,8 +296,9 @@ function readSideRecords(
   further: readonly DiskFile[],
   after: number,
   revision: number,
-): Pick<BackupChangeLog, 'leases' | 'untimed' | 'compacted' | 'hasPut'> {
+): Pick<BackupChangeLog, 'leases' | 'ended' | 'untimed' | 'compacted' | 'hasPut'> {
   const leases = new Map<bigint, number>();
+  const ended = new Set<bigint>();
   const used = new Set<bigint>();
   let isLater = false;
   let compacted = 0;
@@ -307,16 +310,16 @@ function readSideRecords(
           for (const { tombstone, value } of record.rows) if (!tombstone) used.add(readKeyValueFields(value).lease);
       } else if (record.type === SegmentRecordType.compaction)
         compacted = Math.max(compacted, compactRevisionForRestore(record, revision));
-      else if (
-        record.type === SegmentRecordType.lease &&
-        (!isLater || (used.has(record.id) && record.ttlSeconds > 0 && !leases.has(record.id)))
-      )
-        leases.set(record.id, record.ttlSeconds);
+      else if (record.type === SegmentRecordType.lease) {
+        const { id, ttlSeconds } = record;
+        if (!isLater) ended[ttlSeconds === 0 ? 'add' : 'delete'](id);
+        if (ttlSeconds > 0 && (!isLater || (used.has(id) && !leases.has(id)))) leases.set(id, ttlSeconds);
+      }
     }
   const hasPut = used.size > 0;
   used.delete(0n);
   for (const id of leases.keys()) used.delete(id);
-  return { leases, untimed: used, compacted, hasPut };
+  return { leases, ended, untimed: used, compacted, hasPut };
 }
 
 /** The base with its changes, readable like any other store. */
@@ -354,16 +357,21 @@ export class ReplayedStore implements StoreContent {
 
   /** The number of keys whose lease gets `unknownLeaseTtlSeconds`. */
   countGuessedKeys(): number {
-    const { guessed } = this.#readLeases();
-    if (guessed.size === 0) return 0;
-    const keys = new Set<string>();
+    return this.#findLiveKeys(this.#readLeases().guessed).size;
+  }
+
+  /** The keys of the restored state that have one of these leases, as latin1, each with its lease. */
+  #findLiveKeys(leases: ReadonlySet<bigint>): Map<string, bigint> {
+    const keys = new Map<string, bigint>();
+    if (leases.size === 0) return keys;
     const rows = this.rows();
     for (let row = rows.next(); row !== undefined; row = rows.next()) {
       const { key, lease } = readKeyValueFields(row.value);
-      keys[guessed.has(lease) ? 'add' : 'delete'](Buffer.from(key).toString('latin1'));
+      if (leases.has(lease)) keys.set(Buffer.from(key).toString('latin1'), lease);
+      else if (keys.size > 0) keys.delete(Buffer.from(key).toString('latin1'));
     }
     rows.close();
-    return keys.size;
+    return keys;
   }
 
   /** The ids of all leases that rows of the restored store refer to. */
@@ -397,7 +405,7 @@ export class ReplayedStore implements StoreContent {
   #readLeases(): StoredLeases {
     if (this.#leases !== undefined) return this.#leases;
     const leases = new Map<bigint, [Uint8Array, Uint8Array]>();
-    const { isBeforeBase, untimed } = this.#changes;
+    const { isBeforeBase, untimed, ended } = this.#changes;
     const used = isBeforeBase ? this.#usedLeases() : new Set<bigint>();
     for (const [key, value] of this.#base.walk('lease')) {
       const { ID, TTL } = Lease.decode(value);
@@ -410,8 +418,10 @@ export class ReplayedStore implements StoreContent {
       ...[...guessed].map((id) => [id, unknownLeaseTtlSeconds] as const),
       ...this.#changes.leases,
     ])
-      if (ttl === 0) leases.delete(id);
-      else leases.set(id, [leaseKey(id), Lease.encode({ ID: id, TTL: ttl })]);
+      leases.set(id, [leaseKey(id), Lease.encode({ ID: id, TTL: ttl })]);
+    // A job with a backlog records the end of a lease ahead of the deletion of its keys.
+    const held = new Set(this.#findLiveKeys(ended).values());
+    for (const id of ended) if (!held.has(id)) leases.delete(id);
     return (this.#leases = { entries: [...leases.values()].sort(([a], [b]) => Buffer.compare(a, b)), guessed });
   }
 }

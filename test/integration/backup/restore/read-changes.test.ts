@@ -163,48 +163,58 @@ it('restore needs no key for encrypted segments after the target time', async ()
   for (const moment of [9, {}]) await expect(at(moment)).rejects.toThrow(/is encrypted; .*--revision=14$/);
 });
 
-it('restore gives a 60 s TTL to a lease whose TTL was never recorded', async () => {
-  const writer = new SegmentRecordWriter();
-  const rows = [1n, 2n, 3n, 0n].map((lease) => ({
-    tombstone: false,
-    value: KeyValue.encode({ key: Buffer.from(`k${lease}`), lease }),
-  }));
-  writer.add({ type: SegmentRecordType.revision, main: 11, timeMs: start, rows });
-  writer.add({ type: SegmentRecordType.lease, id: 2n, ttlSeconds: 200 });
-  const note = buildChainState(new ChainTailChecksums(11), false, {
-    clusterId: 'c',
-    timeMs: start,
-    nonRevisionEntries: 0,
-  });
-  await storage.write(
-    formatSegmentName({ chainId: line, from: 11, to: 11, timeMs: start }),
-    encodeSegmentFile([await compressSegmentRecords(writer.take())], note, undefined),
-  );
-  const known: [Uint8Array, Uint8Array] = [Buffer.from('0000000000000001', 'hex'), Lease.encode({ ID: 1n, TTL: 100 })];
-  const snapshot = {
-    path: 'base',
-    entries: () => [known],
-    walk: () => [known].values(),
-    rows: () => ({ next: () => undefined, close: () => undefined }),
-  };
-  const files = new SegmentScratchFile(disk);
-  const changes = await readChangesToTarget(base, {
-    storage,
-    files: await storage.list(),
-    keys,
-    scratch: files,
-    target: {},
-  });
-  const leases = new ReplayedStore(snapshot as unknown as StoreContent, changes)
-    .entries('lease')
-    .map(([, value]) => Lease.decode(value));
-  files.close();
-  expect(leases.map(({ ID, TTL }) => [ID, TTL])).toEqual([
-    [1n, 100],
-    [2n, 200],
-    [3n, 60],
-  ]);
-});
+it.each([false, true])(
+  'restore keeps the leases of live keys, with 60 s if the TTL is unknown; recorded as ended: %s',
+  async (haveEnded) => {
+    const writer = new SegmentRecordWriter();
+    const rows = [1n, 2n, 3n, 0n].map((lease) => ({
+      tombstone: false,
+      value: KeyValue.encode({ key: Buffer.from(`k${lease}`), lease }),
+    }));
+    writer.add({ type: SegmentRecordType.revision, main: 11, timeMs: start, rows });
+    writer.add({ type: SegmentRecordType.lease, id: 2n, ttlSeconds: 200 });
+    // This lease has no key.
+    writer.add({ type: SegmentRecordType.lease, id: 4n, ttlSeconds: 400 });
+    for (const id of haveEnded ? [1n, 2n, 3n, 4n] : [4n])
+      writer.add({ type: SegmentRecordType.lease, id, ttlSeconds: 0 });
+    const note = buildChainState(new ChainTailChecksums(11), false, {
+      clusterId: 'c',
+      timeMs: start,
+      nonRevisionEntries: 0,
+    });
+    await storage.write(
+      formatSegmentName({ chainId: line, from: 11, to: 11, timeMs: start }),
+      encodeSegmentFile([await compressSegmentRecords(writer.take())], note, undefined),
+    );
+    const known: [Uint8Array, Uint8Array] = [
+      Buffer.from('0000000000000001', 'hex'),
+      Lease.encode({ ID: 1n, TTL: 100 }),
+    ];
+    const snapshot = {
+      path: 'base',
+      entries: () => [known],
+      walk: () => [known].values(),
+      rows: () => ({ next: () => undefined, close: () => undefined }),
+    };
+    const files = new SegmentScratchFile(disk);
+    const changes = await readChangesToTarget(base, {
+      storage,
+      files: await storage.list(),
+      keys,
+      scratch: files,
+      target: {},
+    });
+    const leases = new ReplayedStore(snapshot as unknown as StoreContent, changes)
+      .entries('lease')
+      .map(([, value]) => Lease.decode(value));
+    files.close();
+    expect(leases.map(({ ID, TTL }) => [ID, TTL])).toEqual([
+      [1n, 100],
+      [2n, 200],
+      [3n, 60],
+    ]);
+  },
+);
 
 it('restore uses a lease TTL that was recorded after the target revision', async () => {
   const write = async (main: number, ttlSeconds?: number): Promise<void> => {
