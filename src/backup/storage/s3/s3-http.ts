@@ -2,6 +2,7 @@
  * Sends HTTP requests to a bucket's service, directly or through a proxy. With TLS, the proxy
  * learns only the name of the service.
  */
+import { once } from 'node:events';
 import * as http from 'node:http';
 import * as https from 'node:https';
 import { isIP } from 'node:net';
@@ -39,6 +40,11 @@ const responseBytesMax = 32 * 1024 * 1024;
  * new ones for each backup.
  */
 const idleMsMax = 10_000;
+/**
+ * If a host name has several addresses, the connect timeout for each except the last, ms. Node's default of 250 ms is
+ * too short for a distant service.
+ */
+const autoSelectFamilyAttemptTimeout = 2000;
 
 export class S3HttpClient {
   readonly #proxy: URL | undefined;
@@ -58,8 +64,13 @@ export class S3HttpClient {
       ...signatureCheckOptions,
       ...(ca === undefined ? {} : { secureContext: createSecureContext(options) }),
     };
-    this.#plain = new http.Agent({ keepAlive: true, timeout: idleMs });
-    this.#secure = new https.Agent({ keepAlive: true, timeout: idleMs, ...this.#trust });
+    this.#plain = new http.Agent({ keepAlive: true, timeout: idleMs, autoSelectFamilyAttemptTimeout });
+    this.#secure = new https.Agent({
+      keepAlive: true,
+      timeout: idleMs,
+      autoSelectFamilyAttemptTimeout,
+      ...this.#trust,
+    });
   }
 
   /** Resolves when the response is complete, regardless of its status. Does not follow redirects. */
@@ -93,6 +104,11 @@ export class S3HttpClient {
       const socket = await tunnel(proxy, url, options.signal);
       const host = url.hostname.replace(/^\[|\]$/g, '');
       const secured = connect({ ...this.#trust, socket, host, servername: isIP(host) === 0 ? host : '' });
+      // The request would report a failed handshake only as "socket hang up".
+      await once(secured, 'secureConnect', { signal: options.signal }).catch((error: unknown) => {
+        secured.destroy();
+        throw error;
+      });
       // Without an agent, Node assumes port 80, and adds it to the Host header, which is signed.
       return https.request(url, { ...options, defaultPort: 443, createConnection: () => secured });
     }

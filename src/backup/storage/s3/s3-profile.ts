@@ -2,7 +2,7 @@
  * Reads the configuration files of the AWS tools. Source: AWS CLI user guide, "Configuration and credential file
  * settings". Indented lines are read as in botocore's configloader.
  */
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { decodeTextWithBom } from '../../../base/text/file-text.ts';
@@ -48,7 +48,7 @@ export function readAwsProfile(env: AwsEnvironment): AwsProfile {
   let problem: BackupError | undefined;
   const read = (file: string): ReadonlyMap<string, AwsConfigSection> => {
     try {
-      return readSections(file);
+      return readSections(file, name);
     } catch (error) {
       if (!(error instanceof BackupError)) throw error;
       problem ??= error;
@@ -75,38 +75,52 @@ function resolvePath(path: string): string {
   return path.startsWith('~/') ? join(homedir(), path.slice(2)) : path;
 }
 
-function readSections(file: string): ReadonlyMap<string, AwsConfigSection> {
+function readSections(file: string, profile: string): ReadonlyMap<string, AwsConfigSection> {
   let text: string;
   try {
     text = decodeTextWithBom(readFileSync(file));
   } catch (error) {
-    const { code, message } = error as NodeJS.ErrnoException;
-    if (code === 'ENOENT' || code === 'ENOTDIR') return new Map();
+    // As for the AWS tools, a file in a directory that cannot be entered is absent. systemd's ProtectHome causes that.
+    if (!existsSync(file)) return new Map();
+    const { message } = error as Error;
     throw new BackupError(`${file} cannot be read: ${message}`, undefined, { cause: error });
   }
-  return parseAwsConfigSections(text, file);
+  return parseAwsConfigSections(
+    text,
+    file,
+    (name) => [profile, `profile ${profile}`].includes(name) || name.startsWith('services '),
+  );
 }
 
-/** @throws BackupError for an invalid line, since AWS's programs refuse such a file too */
-export function parseAwsConfigSections(text: string, file: string): ReadonlyMap<string, AwsConfigSection> {
+/**
+ * @param isUsed  whether a section's settings are needed. Only other sections may have values of several lines
+ * @throws BackupError for an invalid line, since AWS's programs refuse such a file too
+ */
+export function parseAwsConfigSections(
+  text: string,
+  file: string,
+  isUsed = (_section: string): boolean => true,
+): ReadonlyMap<string, AwsConfigSection> {
   const sections = new Map<string, Map<string, string>>();
   let section: Map<string, string> | undefined;
+  let sectionName = '';
   /** The last top-level setting. `isOpen` means that its value is empty, so indented nested settings may follow. */
   let above = { name: '', indent: 0, isOpen: false };
   for (const [i, line] of text
     .replace(/^\uFEFF/, '')
     .split(/\r?\n/)
     .entries()) {
-    // A comment begins a line or follows a space.
-    const content = line.replace(/(^|\s)[#;].*$/, '').trimEnd();
+    // A comment begins a line or follows a space, except in a command line.
+    const content = (/^\s*credential_process\b/i.test(line) ? line : line.replace(/(^|\s)[#;].*$/, '')).trimEnd();
     if (content === '') continue;
     const indent = content.search(/\S/);
     const isBelow = above.name !== '' && indent > above.indent;
+    if (isBelow && !isUsed(sectionName)) continue;
     const heading = isBelow ? undefined : /^\s*\[(.+)\]$/.exec(content)?.[1];
     if (heading !== undefined) {
-      const name = normalizeHeading(heading);
-      section = sections.get(name) ?? new Map();
-      sections.set(name, section);
+      sectionName = normalizeHeading(heading);
+      section = sections.get(sectionName) ?? new Map();
+      sections.set(sectionName, section);
       above = { name: '', indent: 0, isOpen: false };
       continue;
     }

@@ -164,7 +164,8 @@ export class S3Storage implements BackupStorage {
           found.push({
             name,
             id: xmlElementText(one, 'UploadId'),
-            begunMs: this.#parseTime(xmlElementText(one, 'Initiated')),
+            // SeaweedFS omits this time. The heartbeat file of a backup decides whether its job is dead.
+            begunMs: Date.parse(xmlElementText(one, 'Initiated')) || 0,
           });
       }
     return found;
@@ -184,7 +185,10 @@ export class S3Storage implements BackupStorage {
 
   async read(name: string): Promise<Uint8Array | undefined> {
     const headers = { range: `bytes=0-${smallFileBytesMax}` };
-    const { status, body } = await this.#client.request('GET', name, [200, 206, 404, 416], { headers });
+    const answer = await this.#client.request('GET', name, [200, 206, 404, 416], { headers });
+    const { status, body, code } = answer;
+    // A proxy's own 404 says nothing about the file.
+    if (status === 404 && code !== 'NoSuchKey') throw this.#client.refused(name, answer);
     if (status === 404) return undefined;
     // Status 416: an empty file has no first byte.
     if (status === 416) return new Uint8Array();

@@ -2,6 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { parseAwsConfigSections } from '../../../../../src/backup/storage/s3/s3-profile.ts';
 import { resolveS3Settings } from '../../../../../src/backup/storage/s3/s3-settings.ts';
 import { scratch } from '../../../../support/member.ts';
 import { withReason } from '../../../../support/error-reason.ts';
@@ -44,6 +45,7 @@ describe('resolveS3Settings: bucket URL', () => {
     const services = `[default]\nservices = mine\n${general}[services mine]\nec2 =\n  endpoint_url = http://ec2:1\n`;
     expect(url(`[default]\n${general}`)).toBe('http://general:1/bkt');
     expect(url('', `[default]\n${general}`)).toBe('http://general:1/bkt');
+    expect(url(`[profile other]\nnote = a value\n  of two lines\n[default]\n${general}`)).toBe('http://general:1/bkt');
     expect(url(services)).toBe('http://general:1/bkt');
     expect(url(`${services}S3 =\n  # its own\n  Endpoint_URL: http://s3:1\n`)).toBe('http://s3:1/bkt');
     expect(url(`[default]\n${general}`, '', { AWS_ENDPOINT_URL: 'http://variable:1' })).toBe('http://variable:1/bkt');
@@ -182,5 +184,16 @@ describe('resolveS3Settings: credentials', () => {
     expect(await loaded(from('[default]\nsso_session = s\n', `[default]\n${static_}`))).toMatchObject({
       accessKeyId: 'a',
     });
+  });
+});
+
+it('reads all of credential_process, but drops the comments of other settings', () => {
+  const sections = parseAwsConfigSections(
+    '[default]\ncredential_process = sh -c "a ; b"\nregion = r ; why\n',
+    'config',
+  );
+  expect(Object.fromEntries(sections.get('default') ?? [])).toEqual({
+    credential_process: 'sh -c "a ; b"',
+    region: 'r',
   });
 });

@@ -295,6 +295,15 @@ describe('S3 storage: listing', () => {
     }
   });
 
+  it('lists an upload whose start time the service omits', async () => {
+    const upload = '<Upload><Key>deep er/etcd-1.db</Key><UploadId>1</UploadId></Upload>';
+    service.interceptRequest = ({ query }) =>
+      query.has('uploads')
+        ? { status: 200, body: `<ListMultipartUploadsResult>${upload}</ListMultipartUploadsResult>` }
+        : undefined;
+    expect(await bucket().list()).toContainEqual({ name: 'etcd-1.db.part', bytes: 0, changedMs: 0 });
+  });
+
   it('fails when the service omits modification times', async () => {
     service.interceptRequest = ({ query }) =>
       query.has('list-type')
