@@ -29,6 +29,7 @@ import {
   type ResumableChain,
   findResumableChain,
 } from './resume-chain.ts';
+import type { ReloadedEncryption } from '../crypto/reloaded-encryption.ts';
 import { EndpointMismatch } from './endpoint-check.ts';
 import { LeaseTtlCollector } from './lease-ttl-collector.ts';
 import { ChainStateRefusedError, SegmentWriter, type StoredChanges } from './segment-writer.ts';
@@ -89,6 +90,8 @@ export type RecorderEvent =
 export interface RecorderOptions {
   readonly clock: Clock;
   readonly key: BackupEncryption | undefined;
+  /** Replaces `key` if that can change. The chain is then resumed as after a restart, which takes a new base. */
+  readonly reloaded?: Pick<ReloadedEncryption, 'key' | 'reload'> | undefined;
   readonly stop: AbortSignal;
   /** Interval between base backups. */
   readonly everyMs: number;
@@ -229,7 +232,8 @@ class ChainRecorder {
     session: RecorderSession,
     earlier: EarlierChains,
   ): Promise<ChainRecorder> {
-    const { clock, key } = options;
+    const { clock } = options;
+    const { key } = options.reloaded ?? options;
     const { client, timeoutMs } = session;
     const beganMs = clock.wall();
     const { revision, clusterId: id } = await readHeader(session);
@@ -344,6 +348,7 @@ class ChainRecorder {
       this.#repeat(tickMs, () => this.#checkCompaction()),
       this.#repeat(probeMs, () => this.#probe()),
       this.#repeat(probeMs, () => this.#heartbeat()),
+      this.#repeat(probeMs, () => this.#checkKey()),
       this.#repeat(heartbeatMs, () => this.#checkUnwatchedState()),
       this.#untilBaseIsDue(baseDueMs).then(() => this.#repeat(0, () => this.#makeBase())),
     ]);
@@ -398,6 +403,14 @@ class ChainRecorder {
   #end(): void {
     this.#ended.abort();
     this.#changeStream.stop();
+  }
+
+  async #checkKey(): Promise<number> {
+    const { stop, reloaded } = this.#options;
+    // Ending the recorder would drop the changes that wait for the storage.
+    if (reloaded === undefined || this.#base === undefined || this.#writer.isFailing) return probeMs;
+    if (await reloaded.reload(AbortSignal.any([stop, this.#ended.signal]))) this.#end();
+    return probeMs;
   }
 
   async #tick(): Promise<number> {

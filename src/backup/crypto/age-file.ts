@@ -74,6 +74,10 @@ export class AgeEncryption implements BackupEncryption {
       );
   }
 
+  get recipients(): readonly string[] {
+    return this.#recipients;
+  }
+
   async begin(): Promise<BackupEncryptor> {
     const { header, fileKey } = await this.#createHeader();
     if (header.length > headerBytesMax) throw new BackupError(`${this.#recipients.length} recipients are too many`);

@@ -3,6 +3,8 @@ import type { EncryptingChunkWriter } from './chunked-file.ts';
 
 /** A method to encrypt backups: a secret key, age recipients or a passphrase. */
 export interface BackupEncryption {
+  /** The public keys, if the method has any. */
+  readonly recipients?: readonly string[];
   begin(): Promise<BackupEncryptor>;
   /**
    * Decrypts a file that was encrypted with this key. Absent if the method cannot decrypt by itself, as with public

@@ -1,5 +1,5 @@
 /** Reads the encryption keys that the flags name. */
-import { readFileSync } from 'node:fs';
+import { readFileSync, statSync } from 'node:fs';
 import { decodeTextWithBom } from '../../base/text/file-text.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import type { FlagsOf } from '../cli/spec.ts';
@@ -18,6 +18,9 @@ import {
 import { shellCommand } from '../../host/platform/commands.ts';
 import { BackupError } from '../../backup/backup-error.ts';
 import { type DecryptFlags, type EncryptFlags, type secretFlags } from './key-flags.ts';
+import { ReloadedEncryption } from '../../backup/crypto/reloaded-encryption.ts';
+import { processClock } from '../../host/process-clock.ts';
+import { writeStderr } from '../process/output.ts';
 import { AgeEncryption, isNativeAgeRecipient, isAgeText } from '../../backup/crypto/age-file.ts';
 
 const keyCommandMs = 60_000;
@@ -142,6 +145,18 @@ async function withKeyErrorAdvice<T>(read: () => Promise<T>): Promise<T> {
       ? new CommandError(ExitCode.InvalidInput, error.message, { cause: error })
       : error;
   }
+}
+
+/** Undefined unless the recipients are in a regular file, since a pipe cannot be read twice. */
+export function followRecipientsFile(
+  inv: Parameters<typeof loadBackupEncryption>[0],
+  key: BackupEncryption | undefined,
+): ReloadedEncryption | undefined {
+  const file = inv.flags.string('recipients-file');
+  if (key === undefined || file === '' || statSync(file, { throwIfNoEntry: false })?.isFile() !== true)
+    return undefined;
+  const log = (line: string): void => writeStderr(`${line}\n`);
+  return new ReloadedEncryption(key, { clock: processClock, file, load: () => loadBackupEncryption(inv), log });
 }
 
 /** Returns the encryption for new backups; undefined if no key is given. @throws CommandError */

@@ -9,6 +9,7 @@ import { revokeMarkerLeases } from '../../backup/lineage/marker-leases.ts';
 import { fetchClusterIdHex, fetchSnapshotFromBestMember } from '../../backup/snapshot-source.ts';
 import type { Manifest } from '../../backup/catalog.ts';
 import type { BackupEncryption } from '../../backup/crypto/encryption.ts';
+import type { ReloadedEncryption } from '../../backup/crypto/reloaded-encryption.ts';
 import type { BackupJobStatus } from '../../backup/job-status.ts';
 import type { EndpointCheck } from '../../backup/continuous/endpoint-check.ts';
 import { encryptFlags } from './key-flags.ts';
@@ -178,11 +179,16 @@ async function backUpOnce(
   );
 }
 
+interface ServiceOptions extends RunOptions {
+  /** Replaces `key` if the recipients are in a file. */
+  readonly reloaded: ReloadedEncryption | undefined;
+}
+
 /** Makes a backup every `everyMs` until `options.stop` fires. A failed backup is reported and retried. */
 async function backUpPeriodically(
   inv: CommandInvocation<RunFlags>,
   everyMs: number,
-  options: RunOptions,
+  options: ServiceOptions,
   status: BackupJobStatus,
 ): Promise<void> {
   const { stop } = options;
@@ -197,7 +203,8 @@ async function backUpPeriodically(
       status.backupMade(manifest);
     };
     try {
-      await backUpOnce(inv, { ...options, make, made });
+      await options.reloaded?.reload(stop);
+      await backUpOnce(inv, { ...options, key: (options.reloaded ?? options).key, make, made });
       // Retry early, or a backup during an election would leave a whole interval without a fresh one.
       failures = isLeaderless ? failures + 1 : 0;
       make = false;
@@ -222,7 +229,7 @@ async function backUpPeriodically(
 async function backUpContinuously(
   inv: CommandInvocation<RunFlags>,
   everyMs: number,
-  options: RunOptions,
+  options: ServiceOptions,
   status: BackupJobStatus,
 ): Promise<boolean> {
   const [{ runContinuousBackup }, { EndpointCheck }, { reportCommandError }, { RealClock }] = await Promise.all([
@@ -250,6 +257,7 @@ async function backUpContinuously(
       // Do not create the backup directory here: it can only be missing if its disk was unmounted.
       await backUpOnce(inv, {
         ...options,
+        key: (options.reloaded ?? options).key,
         make: false,
         chain,
         endpointCheck,
@@ -266,7 +274,7 @@ async function backUpContinuously(
 }
 
 /** Runs periodic or continuous backups until `options.stop` fires. @returns the exit code */
-async function runAsService(inv: CommandInvocation<RunFlags>, options: RunOptions): Promise<number> {
+async function runAsService(inv: CommandInvocation<RunFlags>, options: ServiceOptions): Promise<number> {
   const [{ checkBackupServiceSettings }, { BackupJobStatus }, { serveJobMetrics }, { RealClock }] = await Promise.all([
     import('./preflight.ts'),
     import('../../backup/job-status.ts'),
@@ -367,7 +375,7 @@ export const backupRunCommand = defineCommand({
     if (flags.given('listen-metrics-urls') && !isService)
       throw badArgsError('--listen-metrics-urls requires --every or --continuous');
     const backups = await import('../../backup/backups.ts');
-    const { loadBackupEncryption } = await import('./load-keys.ts');
+    const { followRecipientsFile, loadBackupEncryption } = await import('./load-keys.ts');
     let rules: readonly RetentionRule[];
     try {
       rules = backups.parseRetentionRules(flags.strings('keep'));
@@ -380,7 +388,7 @@ export const backupRunCommand = defineCommand({
     // A service is idle most of the time.
     if (isService) inv.progressMonitor?.close();
     const options = { key, rules, stop, fullEveryMs: flags.duration('whole-every'), make: true };
-    if (isService) return runAsService(inv, options);
+    if (isService) return runAsService(inv, { ...options, reloaded: followRecipientsFile(inv, key) });
     await backUpOnce(inv, options).catch((error: unknown) => {
       throw stop.aborted && !(error instanceof PruneFailedError)
         ? new CommandError(ExitCode.Interrupted, 'interrupted: no backup was made', { reason: 'backupInterrupted' })
