@@ -32,6 +32,8 @@ export interface ChainRetentionPlan {
   readonly bases: ReadonlySet<string>;
   /** Segments that can be removed, oldest first. A retained base backup contains their changes. */
   readonly expired: readonly ParsedSegmentName[];
+  /** Names of the bases that are kept only because they are the last of a chain that ended before the window. */
+  readonly outlived: ReadonlySet<string>;
 }
 
 /**
@@ -48,6 +50,7 @@ export function planChainRetention(
   const graph = new RestoreGraph(manifests, files, nowMs);
   const bases = new Set(graph.orphanedChains.flatMap((chain) => chain.bases.map(({ name }) => name)));
   const expired: ParsedSegmentName[] = [];
+  const outlived = new Set<string>();
   const reachMs = Math.min(...rules.map(({ unit, count }) => count * unitMs[unit]));
   // `chains` omits chains without a base backup, so their segments are kept: the first base may still be in progress.
   const { chains } = graph;
@@ -62,10 +65,11 @@ export function planChainRetention(
     const start = findOldestNeededBase(graph, chainBases, segments, { fromMs: newestMs - reachMs, newestMs });
     if (start === undefined) continue;
     for (const base of chainBases.slice(chainBases.indexOf(start))) bases.add(base.name);
+    if ([...chainBases, ...segments].every(({ timeMs }) => timeMs < newestMs - reachMs)) outlived.add(start.name);
     if (!incomplete.has(chainId))
       for (const segment of segments) if (segment.to <= start.revision) expired.push(segment);
   }
-  return { bases, expired };
+  return { bases, expired, outlived };
 }
 
 /**

@@ -41,7 +41,11 @@ export async function findExpiredFiles(
   const { entries, problems, incomplete = [] } = await backups.readBackupCatalog(storage, files);
   for (const { message } of problems) report(`not pruned: ${message}\n`);
   const candidates = clusterId === '' ? entries : entries.filter((e) => e.clusterId === clusterId);
-  const { bases, expired: segments } = backups.planChainRetention(
+  const {
+    bases,
+    expired: segments,
+    outlived,
+  } = backups.planChainRetention(
     candidates,
     files,
     rules,
@@ -56,12 +60,10 @@ export async function findExpiredFiles(
     const which = doubtful.length === 1 ? first.name : `${doubtful.length} old backups, the newest ${first.name}`;
     report(`kept ${which}: no newer backup is known to cover ${doubtful.length === 1 ? 'it' : 'them'}\n`);
   }
-  const expired = backups.filterRemovableBackups(
-    backups.expiredBackups(candidates, rules).filter(mayGo),
-    [...entries, ...incomplete],
-    files,
-    report,
-  );
+  const old = backups.expiredBackups(candidates, rules);
+  for (const { name } of old)
+    if (outlived.has(name)) report(`kept ${name} and its changes: they end a continuous backup that was not resumed\n`);
+  const expired = backups.filterRemovableBackups(old.filter(mayGo), [...entries, ...incomplete], files, report);
   return { known: entries, entries: expired, segments: segments.map((segment) => segment.name) };
 }
 

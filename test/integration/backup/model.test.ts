@@ -132,10 +132,10 @@ const faults: Readonly<Record<string, InjectedBugs>> = {
   'retention deletes change segments that are still needed': {
     functions: {
       planChainRetention: (entries, files, rules) => {
-        const { bases } = planChainRetention(entries, files, rules);
+        const plan = planChainRetention(entries, files, rules);
         const lines = new Set(entries.map((one) => one.line));
         return {
-          bases,
+          ...plan,
           expired: [...groupSegmentsByChain(files)].flatMap(([line, pieces]) => (lines.has(line) ? pieces : [])),
         };
       },

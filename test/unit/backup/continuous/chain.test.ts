@@ -85,6 +85,16 @@ it('chain retention keeps point-in-time recovery for the shortest --keep period'
   expect(needs.expired.map((piece) => piece.to)).toEqual([10, 20, 30, 40, 50, 60]);
 });
 
+it('chain retention names the last base of a chain that ended before the window', () => {
+  const days = Array.from({ length: 5 }, (_, i) => base(`day ${i}`, 40 + i, now - i * day, '11111111'));
+  const plan = planChainRetention(
+    [base('ended', 5, now - 9 * day), ...days],
+    [file(6, 30, now - 9 * day)],
+    [{ unit: 'd', count: 2 }],
+  );
+  expect([...plan.outlived]).toEqual(['ended']);
+});
+
 it('chain retention keeps the latest state of every chain, whatever its timestamps', () => {
   const other = '11111111';
   const entries = [
