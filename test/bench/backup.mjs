@@ -104,7 +104,14 @@ async function restoreMoments(client, last) {
     while (left-- > 0) {
       const revision = 2 + Math.floor(Math.random() * (last - 1));
       const { hash } = await client.call(rpc.Maintenance.hashKV, { revision });
-      await tool('backup', 'restore', `--from=${place}`, `--revision=${revision}`, `--data-dir=${dir}`);
+      await tool(
+        'backup',
+        'restore',
+        `--from=${place}`,
+        `--revision=${revision}`,
+        '--bump-revision=0',
+        `--data-dir=${dir}`,
+      );
       const found = JSON.parse(
         await tool('util', 'hashkv', join(dir, 'member/snap/db'), `--rev=${revision}`, '-w', 'json'),
       );

@@ -35,7 +35,7 @@ it.each([
     const dir = at(`${folder}.etcd`);
     expect(await runCli(['backup', 'restore', ...flags, `--data-dir=${dir}`])).toMatchObject({
       code: 0,
-      stdout: `${name} restored to ${dir}, revision ${revision}\n`,
+      stdout: `${name} restored to ${dir}, revision ${revision + 1e9}\n`,
     });
   },
 );
@@ -75,6 +75,7 @@ it.each([
       'restore',
       `--from=${at('compacted')}`,
       `--revision=${revision}`,
+      '--bump-revision=0',
       `--data-dir=${dir}`,
     ]);
     expect(restored.code, restored.stderr).toBe(0);

@@ -319,16 +319,13 @@ export class FaultSimulation {
     const newest = this.#listManifests().at(-1) ?? '';
     const intact = this.#storage.files.get(newest);
     this.#storage.files.set(newest, { bytes: Buffer.from('{'), changedMs: this.#nowMs });
-    const skipping = await this.#select();
-    assert.match(skipping.messages, /a newer backup was skipped/);
-    const message = `--backup=${skipping.base.name} --revision=${skipping.revision} to restore.args`;
-    await assert.rejects(this.#select({ isUnattended: true }), { message: new RegExp(message) });
+    await assert.rejects(this.#select(), { reason: 'newerBackupCorrupt', message: /--backup=\S+ --revision=\d+/ });
     if (intact !== undefined) this.#storage.files.set(newest, intact);
   }
 
   /** Another cluster's newer backup is truncated or missing. Only a restore that names its cluster may ignore that. */
   async #checkOtherCluster(): Promise<void> {
-    const own = { target: { clusterId: 'c1' }, isUnattended: true };
+    const own = { target: { clusterId: 'c1' } };
     const { base, revision } = await this.#select(own);
     const store = new ModelStore();
     const { entry } = await makeBackup({
@@ -350,8 +347,7 @@ export class FaultSimulation {
     else files.set(entry.name, { bytes: Buffer.from('an'), changedMs: this.#nowMs });
     const state = await this.#select(own);
     assert.deepEqual({ base: state.base, revision: state.revision }, { base, revision });
-    assert.doesNotMatch(state.messages, /a newer backup was skipped/);
-    await assert.rejects(this.#select({ isUnattended: true }), { reason: 'newerBackupCorrupt' });
+    await assert.rejects(this.#select(), { reason: 'newerBackupCorrupt' });
     for (const name of [...files.keys()]) if (name.startsWith(entry.name.slice(0, -'db'.length))) files.delete(name);
   }
 

@@ -111,9 +111,12 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
   /** Restores the backup with these flags, and returns the hash and revision of the restored store. */
   async function hashOf(...flags: string[]): Promise<{ readonly hash: number; readonly revision: number }> {
     const dataDir = join(temp.dir, `restored-${++restored}`);
-    const made = await runCli(['backup', 'restore', '--from=place', `--data-dir=${dataDir}`, ...flags], {
-      cwd: temp.dir,
-    });
+    const made = await runCli(
+      ['backup', 'restore', '--from=place', '--bump-revision=0', `--data-dir=${dataDir}`, ...flags],
+      {
+        cwd: temp.dir,
+      },
+    );
     expect(made.code, made.stderr).toBe(0);
     const { hash, hashRevision } = await computeOfflineHashKv(createOfflineToolContext(0), dataDir, 0);
     return { hash, revision: hashRevision };
@@ -609,7 +612,13 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
     const other = join(temp.dir, 'earlier');
     const flags = [`--data-dir=${other}`, `--initial-cluster=default=${url}`, `--initial-advertise-peer-urls=${url}`];
     // Restoring with the same token gives the new cluster the old cluster's ID.
-    await backup('restore', `--revision=${lost - 3}`, '--initial-cluster-token=etcd-cluster', ...flags);
+    await backup(
+      'restore',
+      `--revision=${lost - 3}`,
+      '--bump-revision=0',
+      '--initial-cluster-token=etcd-cluster',
+      ...flags,
+    );
     await member.stop('SIGKILL');
     const again = new MemberProcess({ dataDir: other, clientPort, peerPort });
     await again.start();

@@ -282,7 +282,7 @@ describe('`tsetcd backup` with S3', { timeout: 120_000 }, () => {
       });
       const made = await backup(['restore', '--from=s3://bucket/a b/c', '--data-dir=restored']);
       expect(made, made.stderr).toMatchObject({ code: 0 });
-      expect(made.stdout).toMatch(`${name} restored to restored, revision 42\n`);
+      expect(made.stdout).toMatch(`${name} restored to restored, revision 1000000042\n`);
       expect(readdirSync(temp.dir).filter((n) => n.startsWith('tsetcd-backup-'))).toEqual([]);
     },
   );

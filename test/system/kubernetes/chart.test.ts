@@ -136,7 +136,7 @@ describe.skipIf(!isLongForm)('the chart', { timeout: 1_800_000 }, () => {
     await release.uninstall();
 
     const restored = new Release('etcd-restored', kubelet, secure);
-    const args = ['--from=/backups/tsetcd', '--bump-revision=1000000000', '--mark-compacted'];
+    const args = ['--from=/backups/tsetcd', '--bump-revision=2000000000'];
     await restored.deploy(1, { restore: { args, existingClaim: 'etcd-backup' } });
     await restored.deploy(3);
     expect(await restored.ctl('get', '', '--prefix')).toBe('greeting\nhello\nlast\nwrite\n');

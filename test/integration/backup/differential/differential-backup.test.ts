@@ -154,7 +154,7 @@ describe('a differential backup taken after a delete and a compaction', () => {
     const restored = await runCli(['backup', 'restore', from(), `--data-dir=${data}`]);
     expect(restored).toMatchObject({
       code: 0,
-      stdout: `${later.name} restored to ${data}, revision ${later.revision}\n`,
+      stdout: `${later.name} restored to ${data}, revision ${later.revision + 1e9}\n`,
     });
     const shown = async (...words: string[]): Promise<string> =>
       (await runCli(['backup', 'show', ...words, from()])).stdout;
@@ -250,10 +250,7 @@ it('restore reports a corrupt full backup and suggests a backup that does not de
   writeFileSync(file, bytes.subarray(512));
   const pruned = await runCli(['backup', 'prune', `--from=${folder}`, '--keep=1h', '--yes']);
   expect(pruned).toMatchObject({ code: 0, stdout: 'removed 0 backups\n' });
-  expect(await restored()).toMatchObject({
-    code: 0,
-    stdout: `${before.name} restored to ${folder}.etcd, revision ${before.revision}\n`,
-  });
+  expect(parseFailure(await restored())).toEqual(exitsWith(1, 'newerBackupCorrupt', `--backup=${before.name}`));
 });
 
 it('a differential backup fails with a checksum mismatch if its full backup was swapped', async () => {

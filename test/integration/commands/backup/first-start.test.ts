@@ -59,12 +59,13 @@ it('a restore without --initial-cluster prints the command for each former membe
     clientUrls: [],
     isLearner: false,
   }));
-  const [warning, ...commands] = adviseOnRestoringPeers(flags as never, { name: 'default' } as never, [], [], former);
+  const member = { name: 'default', bumpRevision: 0 };
+  const [warning, ...commands] = adviseOnRestoringPeers(flags as never, member as never, [], [], former);
   expect(warning).toMatch(/^warning: .*2 members/);
   expect(commands).toEqual(
     former.map(
       ({ name }) =>
-        `  tsetcd backup restore --initial-cluster=a=http://a:1,b=http://b:1 --name=${name} --initial-advertise-peer-urls=http://${name}:1 --data-dir=/data/${name}.etcd`,
+        `  tsetcd backup restore --bump-revision=0 --initial-cluster=a=http://a:1,b=http://b:1 --name=${name} --initial-advertise-peer-urls=http://${name}:1 --data-dir=/data/${name}.etcd`,
     ),
   );
 });

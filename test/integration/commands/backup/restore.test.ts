@@ -44,7 +44,7 @@ it('`backup restore` creates a data directory, names the backup, and refuses to 
   const dir = at('new');
   expect(await restore(`--data-dir=${dir}`, `--at=${first.time}`)).toMatchObject({
     code: 0,
-    stdout: `${first.name} restored to ${dir}, revision ${first.revision}\n`,
+    stdout: `${first.name} restored to ${dir}, revision ${first.revision + 1e9}\n`,
     stderr:
       `using ${first.name} of ${first.time}, revision ${first.revision}\n` +
       `${further.name} is older (${further.time} by the clock of ${hostname()}), but reaches the later revision ${further.revision}; --backup selects it\n`,
@@ -173,8 +173,8 @@ it("`backup restore` derives a multi-member cluster's token from the backup unle
     const given = into.mock.lastCall?.[1].initialClusterToken ?? '';
     return [code, given, stderr.includes(` --backup=`) && stderr.includes(` --initial-cluster-token=${given}`)];
   };
-  expect(await token(...cluster, `--backup=${first.name}`)).toEqual([0, first.name, true]);
-  expect(await token(...cluster, `--backup=${further.name}`)).toEqual([0, further.name, true]);
+  expect(await token(...cluster, `--backup=${first.name}`)).toEqual([0, `${first.name}+1000000000`, true]);
+  expect(await token(...cluster, '--bump-revision=0', `--backup=${further.name}`)).toEqual([0, further.name, true]);
   // Bumping the revision changes the data, so it must change the token too.
   const bumped = ['--bump-revision=5', '--mark-compacted'];
   expect(await token(...cluster, ...bumped, `--backup=${first.name}`)).toEqual([0, `${first.name}+5`, true]);
@@ -263,16 +263,14 @@ it('`backup restore` verifies the backup, then passes the member flags to restor
   expect(into).toHaveBeenCalledOnce();
 });
 
-it('`backup restore` warns when it skips a newer backup that has no manifest', async () => {
+it('`backup restore` fails rather than skip a newer backup that has no manifest', async () => {
   const later = 'etcd-20990102T030405Z-0000000c';
   writeFileSync(join(backups, `${later}.db`), '');
   try {
-    const said = `\na newer backup was skipped: ${later}.db\n`;
-    expect(await restore(`--data-dir=${at('part')}`, key)).toMatchObject({
-      code: 0,
-      stderr: expect.stringContaining(said) as string,
-    });
-    expect((await restore(`--data-dir=${at('part-then')}`, `--at=${first.time}`)).stderr).not.toContain(said);
+    expect(parseFailure(await restore(`--data-dir=${at('part')}`, key, jsonErrors))).toEqual(
+      exitsWith(1, 'newerBackupCorrupt', `${later}.db`, '--backup='),
+    );
+    expect(await restore(`--data-dir=${at('part-then')}`, `--at=${first.time}`)).toMatchObject({ code: 0 });
   } finally {
     rmSync(join(backups, `${later}.db`));
   }

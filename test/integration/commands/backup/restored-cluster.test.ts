@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
 import { KV, Lease } from '../../../../src/api/gen/methods.ts';
 import { runContinuousBackup } from '../../../../src/commands/backup/continuous.ts';
+import { adviseOnRevisionBump } from '../../../../src/commands/backup/new-cluster.ts';
 import type { Manifest } from '../../../../src/backup/catalog.ts';
 import { openReadOnlyStore } from '../../../../src/server/offline/store.ts';
 import { createOfflineToolContext } from '../../../../src/commands/util/offline.ts';
@@ -21,6 +22,7 @@ let cli: CliFixture;
 let base: Manifest;
 /** `compacted` is the revision of the last write before the compaction. `last` is the revision of the final write. */
 let [compacted, last] = [0, 0];
+const noBump = '--bump-revision=0';
 const restore = (dir: string, ...words: string[]): Promise<CliResult> =>
   cli.run(['backup', 'restore', `--from=${backups}`, `--data-dir=${at(dir)}`, ...words]);
 
@@ -93,14 +95,16 @@ beforeAll(async () => {
   expect(await running).toBe(true);
 }, 120_000);
 
-it('restore omits history compacted at the target, unless --compact-revision overrides it', async () => {
+it('restore raises the revision and omits the history; with --bump-revision=0, only what was compacted', async () => {
   const all = [2, 3, 4, 5, 6, 7, 8];
   for (const [i, [words, rows]] of (
     [
-      [[], [compacted, last]],
-      [['--compact-revision=0'], all],
-      [[`--revision=${compacted - 1}`], all.slice(0, -2)],
-      [['--compact-revision=4'], all.slice(0, 1).concat(all.slice(2))],
+      [[], [last, last + 1e9]],
+      [['--bump-revision=100'], [last, last + 100]],
+      [[noBump], [compacted, last]],
+      [[noBump, '--compact-revision=0'], all],
+      [[noBump, `--revision=${compacted - 1}`], all.slice(0, -2)],
+      [[noBump, '--compact-revision=4'], all.slice(0, 1).concat(all.slice(2))],
       [
         ['--bump-revision=100', '--mark-compacted'],
         [last, last + 100],
@@ -112,25 +116,35 @@ it('restore omits history compacted at the target, unless --compact-revision ove
   }
   await cli.run(['backup', 'fetch', at('fetched.db'), `--from=${backups}`]);
   expect(await revisionsIn(at('fetched.db'))).toEqual([compacted, last]);
-  expect((await restore('beyond', `--compact-revision=${last + 1}`)).code).toBe(128);
+  expect((await restore('beyond', noBump, `--compact-revision=${last + 1}`)).code).toBe(128);
 });
+
+it.each(['--compact-revision=4', '--mark-compacted=false'])(
+  'restore refuses %s without --bump-revision=0',
+  async (flag) => {
+    expect(await restore('refused', flag)).toMatchObject({ code: 128, stderr: expect.stringContaining(noBump) });
+  },
+);
 
 it('restore applies a compaction recorded after the base backup, unless --backup selects it', async () => {
   await withEdited('.line', { compaction: { compacted: base.revision, revision: base.revision } }, async () => {
-    expect((await restore('at-base', `--revision=${base.revision}`)).stderr).toContain('--compact-revision=0');
-    expect((await restore('only-base', `--backup=${base.name}`)).stderr).not.toContain('--compact-revision');
+    expect((await restore('at-base', noBump, `--revision=${base.revision}`)).stderr).toContain('--compact-revision=0');
+    expect((await restore('only-base', noBump, `--backup=${base.name}`)).stderr).not.toContain('--compact-revision');
   });
 });
 
-it('restore prints commands that restore the other members to the same state', async () => {
+it.each([
+  { how: 'by default', flags: [], rows: () => [last, last + 1e9] },
+  { how: 'without a bump', flags: [noBump], rows: () => [compacted, last] },
+])('restore prints commands that restore the other members to the same state, $how', async ({ flags, rows }) => {
   const cluster = [
     '--initial-cluster=a=http://127.0.0.1:1,b=http://127.0.0.1:2,c=http://127.0.0.1:3',
     '--initial-cluster-token=own',
   ];
-  const own = ['--name=a', '--initial-advertise-peer-urls=http://127.0.0.1:1', ...cluster];
-  const commands = (await restore('a', ...own)).stderr.match(/(?<=^ +tsetcd ).*/gm) ?? [];
+  const own = ['--name=a', '--initial-advertise-peer-urls=http://127.0.0.1:1', ...cluster, ...flags];
+  const commands = (await restore(`${flags.length}-a`, ...own)).stderr.match(/(?<=^ +tsetcd ).*/gm) ?? [];
   for (const command of commands) expect((await cli.run(command.split(' '))).code).toBe(0);
-  for (const name of ['a', 'b', 'c']) expect(await revisionsIn(at(name))).toEqual([compacted, last]);
+  for (const name of ['a', 'b', 'c']) expect(await revisionsIn(at(`${flags.length}-${name}`))).toEqual(rows());
   expect((await restore('older', ...own, `--backup=${base.name}`)).code).toBe(128);
 });
 
@@ -138,10 +152,15 @@ it('restore suggests --bump-revision while the result is below the last known re
   const earlier = `--revision=${last - 3}`;
   const advises = async (dir: string, ...words: string[]): Promise<boolean> =>
     (await restore(dir, ...words)).stderr.includes('--bump-revision');
-  expect(await advises('earlier', earlier)).toBe(true);
+  expect(await advises('earlier', earlier)).toBe(false);
+  expect(await advises('no-bump', earlier, noBump)).toBe(true);
   expect(await advises('too-little', earlier, '--bump-revision=1', '--mark-compacted')).toBe(true);
   expect(await advises('bumped', earlier, '--bump-revision=100', '--mark-compacted')).toBe(false);
-  expect(await advises('newest')).toBe(false);
+  expect(await advises('newest', noBump)).toBe(false);
+});
+
+it('restore advises two billion if a rescue has raised the revision since the backup', () => {
+  expect(adviseOnRevisionBump(10, 1e9 + 50, 1e9)).toEqual([expect.stringContaining('--bump-revision=2000000000')]);
 });
 
 it("restore warns when the database exceeds the original cluster's quota", async () => {

@@ -11,21 +11,20 @@ import { until } from '../../../support/wait.mjs';
 const tmp = scratch();
 const location = 's3://bkt/etcd';
 const denied: FakeS3Response = { status: 403, body: errorXml('AccessDenied') };
-const chart = { TSETCD_CHART_RESTORE: '1' };
 let cli: CliFixture;
 let service: FakeS3Server;
 let [older, newer] = ['', ''];
 let twoBackups: ReadonlyMap<string, Buffer>;
 
-function backup(words: readonly string[], env = {}): Promise<CliResult> {
+function backup(words: readonly string[]): Promise<CliResult> {
   const place = `${words[0] === 'run' ? '--to' : '--from'}=${location}`;
   const keys = { id: 'id', secret: 'secret' };
-  return cli.run(['backup', ...words, place], { env: { ...s3Environment(service.endpoint, keys), ...env } });
+  return cli.run(['backup', ...words, place], { env: s3Environment(service.endpoint, keys) });
 }
 
-async function restore(words: readonly string[] = [], env = {}): Promise<CliResult & { isCreated: boolean }> {
+async function restore(words: readonly string[] = []): Promise<CliResult & { isCreated: boolean }> {
   const dir = join(mkdtempSync(join(tmp.dir, 'd')), 'data');
-  return { ...(await backup(['restore', `--data-dir=${dir}`, ...words], env)), isCreated: existsSync(dir) };
+  return { ...(await backup(['restore', `--data-dir=${dir}`, ...words])), isCreated: existsSync(dir) };
 }
 
 const takeBackup = async (): Promise<string> => (await backup(['run'])).stdout.split(',')[0] ?? '';
@@ -59,6 +58,7 @@ afterEach(() => service.close());
 it.each([
   ['throttled', { status: 503, body: errorXml('SlowDown') }],
   ['refused', denied],
+  ['reported missing by a proxy', { status: 404, body: 'Not Found' }],
 ])(
   'a restore fails instead of using an older backup if the newest manifest is %s',
   { timeout: 60_000 },
@@ -80,22 +80,18 @@ it.each([[['verify', '--max-age=1h']], [['show', 'key']]])(
   },
 );
 
-it("a corrupt newest manifest is skipped by a person's restore, and fails the chart's until it is overridden", async () => {
+it('a corrupt newest manifest fails a restore, which names the flags that override that', async () => {
   service.files.set(manifestKey(newer), Buffer.from('{'));
-  expect(await restore()).toMatchObject({
-    code: 0,
-    stderr: expect.stringContaining(`was skipped: ${newer}`) as string,
-  });
-  const failed = await restore([], chart);
+  const failed = await restore();
   expect(failed).toMatchObject({ code: 1, isCreated: false });
-  const [, flags = ''] = /add (.*) to restore\.args/.exec(failed.stderr) ?? [];
-  expect((await restore(flags.split(' '), chart)).stdout).toContain(`${older} restored`);
+  const [, flags = ''] = /pass (.*) to restore from/.exec(failed.stderr) ?? [];
+  expect((await restore(flags.split(' '))).stdout).toContain(`${older} restored`);
 });
 
 it.each(['refused', 'corrupt'])('an older manifest that is %s blocks nothing', async (fault) => {
   if (fault === 'refused') failReads(manifestKey(older), denied);
   else service.files.set(manifestKey(older), Buffer.from('{'));
-  expect((await restore([], chart)).stdout).toContain(`${newer} restored`);
+  expect((await restore()).stdout).toContain(`${newer} restored`);
   expect((await backup(['verify', '--max-age=1h'])).code).toBe(0);
 });
 

@@ -32,15 +32,12 @@ it.each([
     isBlocking: true,
   },
   { what: 'another cluster, if none is selected', selected: '', manifest: { clusterId: 'b' }, isBlocking: true },
-])(
-  'a newer corrupt backup of $what blocks an unattended restore: $isBlocking',
-  ({ selected, manifest, isBlocking }) => {
-    const catalogue = { entries: [base], problems: [{ backupId: id(5), manifest, message: '' }] };
-    const check = () => checkSkippedBackups({ catalogue, files: [], clusterId: selected }, { ...base, base }, {}, true);
-    if (isBlocking) expect(check).toThrow(expect.objectContaining({ reason: 'newerBackupCorrupt' }));
-    else expect(check()).toEqual([]);
-  },
-);
+])('a newer corrupt backup of $what blocks a restore: $isBlocking', ({ selected, manifest, isBlocking }) => {
+  const catalogue = { entries: [base], problems: [{ backupId: id(5), manifest, message: '' }] };
+  const check = () => checkSkippedBackups({ catalogue, files: [], clusterId: selected }, { ...base, base }, {});
+  if (isBlocking) expect(check).toThrow(expect.objectContaining({ reason: 'newerBackupCorrupt' }));
+  else expect(check).not.toThrow();
+});
 
 it("the changes after another cluster's corrupt backup do not make an old corrupt backup matter", () => {
   const problems = [
@@ -49,6 +46,7 @@ it("the changes after another cluster's corrupt backup do not make an old corrup
   ];
   const files = [{ name: `${id(6)}.11-30.changes`, bytes: 1, changedMs: 0 }];
   const check = (clusterId: string) =>
-    checkSkippedBackups({ catalogue: { entries: [base], problems }, files, clusterId }, { ...base, base }, {}, false);
-  expect({ selected: check('a'), unselected: check('') }).toEqual({ selected: [], unselected: [expect.any(String)] });
+    checkSkippedBackups({ catalogue: { entries: [base], problems }, files, clusterId }, { ...base, base }, {});
+  expect(() => check('a')).not.toThrow();
+  expect(() => check('')).toThrow(expect.objectContaining({ reason: 'newerBackupCorrupt' }));
 });
