@@ -8,6 +8,8 @@ import { joinExistingCluster, findBootstrappedPeers, refuseAlreadyBootstrapped }
 import { bootstrapFromDataDir } from './restart.ts';
 import { Metadata } from '../../api/gen/etcdserverpb.ts';
 import type { Disk } from '../../base/disk.ts';
+import { recordForceFlag } from '../fencing/force-flag.ts';
+import { Markers } from '../fencing/markers.ts';
 import { forgetRemoval } from '../fencing/removal.ts';
 import { Snapshotter } from '../snap/snapshotter.ts';
 import { clearLostEntriesMarker } from '../wal/lost-entries.ts';
@@ -64,6 +66,7 @@ async function freshStart(
   if (mismatch !== undefined) throw mismatch;
   // The marker remains if only the log and the store of a removed member were deleted.
   forgetRemoval(options.disk, paths, options.log);
+  recordForceFlag(new Markers(options.disk, paths.memberDir, options.log), config.forceNewCluster, []);
   if (config.initialClusterState === 'existing') return joinExistingCluster(options, walOptions, snapshotter);
   const first = await computeNewClusterState(options);
   await refuseAlreadyBootstrapped(options, first);

@@ -15,6 +15,7 @@ const titles = {
   'sole-by-choice': 'restored, or started with --force-new-cluster. Refused members of the former cluster:',
   'forced-out': 'removed when this member was forced to go on alone, and when, in seconds since 1970:',
   removed: 'a peer has reported the removal of this member. The member that forced a new cluster, or 0:',
+  'force-flag': 'version 1. Members known at the latest start, which had --force-new-cluster:',
   'others-ran': 'ran when this member was to force a new cluster:',
   'gone-on-without': 'members without which the others had a leader, and until when, in seconds since 1970:',
   'split-off':

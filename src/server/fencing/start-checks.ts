@@ -16,6 +16,7 @@ import type { MemberIdentity, RemoteClusterSource, RemoteClusterView } from '../
 import { formatReplaceCommand } from '../membership/replace-command.ts';
 import { byId, byPeerUrl, decide, peerGraceMs, type Verdict } from './decide.ts';
 import type { Evidence, Members } from './evidence.ts';
+import { checkForceFlag, recordForceFlag } from './force-flag.ts';
 import { Markers } from './markers.ts';
 import { forgetRemoval, listRemovalMarkerDirs, logRemoval } from './removal.ts';
 import { areSameMemberUrls } from '../../base/text/member-url.ts';
@@ -271,6 +272,9 @@ export async function checkForcedStart(
 ): Promise<StartRefusal | undefined> {
   const { config, disk, paths, log } = options;
   const markers = new Markers(disk, paths.memberDir, log);
+  const members = config.forceNewCluster ? readStoredMembers(options.backend) : [];
+  const forgotten = config.skipFencing ? undefined : checkForceFlag(markers, forced.memberId, members);
+  if (forgotten !== undefined) return forgotten;
   if (!config.skipFencing && (config.forceNewCluster || forced.left.length > 0)) {
     const ranBefore = markers.has('others-ran') ? [...markers.read('others-ran').keys()] : undefined;
     const evidence = await gatherForcedStart(options, forced, ranBefore);
@@ -284,6 +288,7 @@ export async function checkForcedStart(
     if (rule !== undefined) return describeForcedStartRefusal(options, evidence, rule);
   }
   markers.remove('others-ran');
+  recordForceFlag(markers, config.forceNewCluster, members);
   return undefined;
 }
 

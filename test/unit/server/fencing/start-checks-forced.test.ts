@@ -141,7 +141,7 @@ it('checkForcedStart passes once the peers seen running are stopped, even if ano
   // Without --force-new-cluster, the start is still rejected, since the peers may only be restarting.
   await expect(start({ ...rescued, ...stopped(2n) })).rejects.toThrow(withReason('othersRanEarlier'));
   await start(stopped(2n));
-  expect(disk.list('member')).toEqual([]);
+  expect(disk.list('member')).toEqual(['force-flag']);
 });
 
 it('checkForcedStart refuses to start on a version 1 others-ran marker file', async () => {
@@ -150,6 +150,33 @@ it('checkForcedStart refuses to start on a version 1 others-ran marker file', as
   note.write(readFileSync(join(import.meta.dirname, '../../../data/stores/others-ran-1.txt')), 0);
   note.close();
   await expect(start({ ...rescued, ...nobody, disk })).rejects.toThrow(withReason('othersRanEarlier'));
+});
+
+it('checkForcedStart refuses a flag that stayed while the cluster grew, until a start without it', async () => {
+  const disk = newDisk();
+  await start({ ...nobody, disk, known: [member(1n)] });
+  await expect(start({ ...nobody, disk })).rejects.toThrow(withReason('forceFlagLeft', 'cluster rescue'));
+  await start({ flags: [], disk });
+  await expect(start({ ...nobody, disk })).resolves.toBeUndefined();
+});
+
+it.each([
+  ['after an interrupted forced start', all, all],
+  ['while the member stays alone', all, [member(1n)]],
+  ['after a member was added that never started', [member(1n)], [member(1n), { ...member(2n), name: '' }]],
+])('checkForcedStart accepts the flag again %s', async (_, before, after) => {
+  const disk = newDisk();
+  await start({ ...nobody, disk, known: before });
+  await expect(start({ ...nobody, disk, known: after })).resolves.toBeUndefined();
+});
+
+it('checkForcedStart reads a version 1 force-flag marker file', async () => {
+  const disk = newDisk();
+  const note = disk.open('member/force-flag', { write: true, create: true });
+  note.write(readFileSync(join(import.meta.dirname, '../../../data/stores/force-flag-1.txt')), 0);
+  note.close();
+  await expect(start({ ...nobody, disk })).rejects.toThrow(withReason('forceFlagLeft'));
+  await expect(start({ ...nobody, disk, known: all.slice(0, 2) })).resolves.toBeUndefined();
 });
 
 it('checkForcedStart names the pre-rescue WAL copy in its error if --wal-dir is set', async () => {
