@@ -26,6 +26,7 @@ import {
 import { listenForPeerConnection } from '../../ops/peer-listener.ts';
 import type * as offlineTools from '../util/offline.ts';
 import type { RescueCopySpace, SurvivingMember } from '../util/offline.ts';
+import { defaultRevisionBump, revisionBumpMax } from '../../server/membership/revision-bump-limits.ts';
 import type { OfflineToolContext } from '../../server/offline/tool-context.ts';
 import { runOfflineTool } from '../util/run-tool.ts';
 import { formatUnpaddedHexId } from '../../base/text/hex-id.ts';
@@ -43,6 +44,13 @@ const setupScriptHint =
   'With the files of `cluster init`, `admin/setup.sh --add-members` replaces member add and member update: see docs/runbooks/quorum-loss.md.';
 
 const rescueFlags = [
+  {
+    name: 'bump-revision',
+    type: 'uint',
+    default: String(defaultRevisionBump),
+    usage:
+      'raise the revision by this amount and compact the history, so that no revision is used twice; 0 does neither',
+  },
   { name: 'dry-run', type: 'bool', usage: 'only show what would be lost' },
   { name: 'yes', type: 'bool', usage: 'do not ask for confirmation' },
   {
@@ -69,7 +77,7 @@ export const rescueCommand = defineCommand({
   summary: 'Force a new cluster from one member after permanent quorum loss',
   longWork: { afterInterrupt: 'Keep the members stopped. Run the command again to finish.' },
   about: [
-    'Reads the data directories of the surviving members, which must be stopped, selects the one with the newest log, and reports what would be lost. After confirmation, that member becomes a single-member cluster at its next start and keeps its whole log. A copy of its directory is saved beside it; the other directories are never changed.',
+    'Reads the data directories of the surviving members, which must be stopped, selects the one with the newest log, and reports what would be lost. After confirmation, that member becomes a single-member cluster at its next start and keeps its whole log. It continues one billion revisions later, without history, unless etcd ran it last. A copy of its directory is saved beside it; the other directories are never changed.',
     'If the directories are on different machines, inspect each with --dry-run and choose the highest term, then the highest index. The command first probes the other members, at their own URLs and at the given endpoints, so that it does not split a working cluster.',
     'The probes carry your credentials, also those of the current context. A member that rejects the login or the certificate counts as running. If it is unclear whether a member is running, nothing is changed without --end-other-members.',
   ],
@@ -89,6 +97,9 @@ export const rescueCommand = defineCommand({
         'cluster rescue: the path of a data directory is empty; is a variable not set?',
         'emptyArgument',
       );
+    const bumpRevision = flags.int('bump-revision');
+    if (bumpRevision > revisionBumpMax)
+      throw badArgsError(`--bump-revision must be at most ${revisionBumpMax}`, 'flagOutOfRange');
     const walDir = flags.string('wal-dir');
     if (walDir !== '' && args.length > 1)
       throw badArgsError('--wal-dir can only be used with a single data directory', 'walDirWithMultipleDataDirs');
@@ -100,7 +111,7 @@ export const rescueCommand = defineCommand({
     const doubts = await refuseLiveCluster(inv, newest, left.found);
     const explain = inv.printsJson ? writeStderr : writeStdout;
     const result = { dataDir: newest.dataDir, memberId: newest.memberId.toString(16) };
-    explain(formatRescueReport(left, newest, doubts));
+    explain(formatRescueReport(left, newest, doubts, bumpRevision));
     if (walDir !== '')
       explain(
         `  The log in ${walDir} is that of ${nameOf(newest, newest.memberId)}: check that ${newest.dataDir} is the same member's directory.\n`,
@@ -120,7 +131,13 @@ export const rescueCommand = defineCommand({
       (offline, tool) =>
         offline.forceSingleMemberCluster(
           { ...tool, storageLog: silentLog },
-          { dataDir: newest.dataDir, walDir, copy: offline.defaultRescueCopyPath(newest.dataDir), peerUrls },
+          {
+            dataDir: newest.dataDir,
+            walDir,
+            copy: offline.defaultRescueCopyPath(newest.dataDir),
+            peerUrls,
+            bumpRevision,
+          },
         ),
       newest.dataDir,
     );
@@ -483,6 +500,7 @@ function formatRescueReport(
   { found, beyond, space }: SurvivingData,
   newest: SurvivingMember,
   doubts: readonly PossiblyLiveMember[],
+  bumpRevision: number,
 ): string {
   const name = (id: bigint): string => nameOf(newest, id);
   const isHere = (m: { readonly id: bigint }): boolean => found.some((s) => s.memberId === m.id);
@@ -544,13 +562,20 @@ function formatRescueReport(
   lines.push(
     '',
     'Before you decide (docs/runbooks/quorum-loss.md):',
-    `  ${name(newest.memberId)} continues from ${describeRevision(newest)}.`,
+    `  ${name(newest.memberId)} has the data of ${describeRevision(newest)}.`,
     '  A backup may be newer. If `tsetcd backup list --from LOCATION` shows a higher revision, restore that instead.',
   );
-  if (dropped !== '' || newest.lost !== undefined)
+  const bump = Math.max(newest.bumpedBy, newest.isEtcd ? 0 : bumpRevision);
+  if (bump > 0)
+    lines.push(
+      `  The rescue ${newest.bumpedBy === bump ? 'has added' : 'adds'} ${bump} to that revision, and compacts the history, so watchers must read their keys again.`,
+    );
+  else if (dropped !== '' || newest.lost !== undefined)
     lines.push(
       '  The revisions of lost writes are used again, so fencing tokens can repeat, and watchers can miss changes.',
-      '  The runbook shows how to keep revisions increasing.',
+      newest.isEtcd
+        ? "  The revision cannot be raised in etcd's data directory. The runbook shows how to keep revisions increasing."
+        : '  To prevent that, leave out --bump-revision=0.',
     );
   return `${lines.join('\n')}\n`;
 }

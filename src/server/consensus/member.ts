@@ -18,6 +18,7 @@ import type { ServerConfig } from '../config/config.ts';
 import { pendingWriteBytesMax } from '../config/memory-budget.ts';
 import type { Lessor } from '../lease/lessor.ts';
 import type { ClusterMembership } from '../membership/cluster.ts';
+import { readRevisionBump } from '../membership/revision-bump.ts';
 import type { Backend } from '../../store/backend.ts';
 import type { DurableRaftLog, RaftSnapshotFiles } from './raft-storage.ts';
 import { MemberBackgroundTasks } from './background-tasks.ts';
@@ -666,8 +667,21 @@ export class Member implements MemberFacade, ReadyLoopHooks {
   }
 
   applyConfChange(entry: Entry): void {
+    const amount = readRevisionBump(entry);
+    if (amount > 0) return this.#bumpRevision(entry, amount);
     this.#confChangeResponder = this.changes.apply(entry);
     this.#votersChanged();
+  }
+
+  #bumpRevision(entry: Entry, amount: number): void {
+    const { kv } = this.#options;
+    kv.bumpRevision(amount);
+    this.log.info('raised the revision after a rescue, and compacted the history', {
+      event: 'revisionBumped',
+      amount,
+      revision: kv.currentRev,
+    });
+    this.changes.applyToRaft(entry);
   }
 
   #votersChanged(): void {

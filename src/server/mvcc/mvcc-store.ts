@@ -63,5 +63,7 @@ export interface MvccStore {
    * @param backend  the new backend, if it is a different object
    */
   restore(backend?: Backend, done?: () => void): void;
+  /** Raises the revision, and compacts everything before it. No write transaction may be open. */
+  bumpRevision(amount: number): void;
   close(): void;
 }

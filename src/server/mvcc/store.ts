@@ -260,6 +260,14 @@ export class WatchableStore implements MvccStore, WriteTxnStore {
     this.#schedule(rev, done);
   }
 
+  bumpRevision(amount: number): void {
+    const main = this.#rev + amount;
+    // As in `snapshot restore`, an empty row carries the revision into snapshots and backups.
+    this.#backend.append({ main, sub: 0, tombstone: false, key: emptyBytes, kv: emptyBytes, lease: 0n });
+    this.#backend.put('meta', scheduledCompactKey, encodeRevisionKey(main, 0));
+    this.restore();
+  }
+
   hashByRev(
     rev: number,
     done: (error: MvccReadError | undefined, result: HashResult | undefined) => void,

@@ -18,12 +18,15 @@ import { parseRevisionKey } from '../../store/bbolt/revision-key.ts';
 import { Markers } from '../fencing/markers.ts';
 import { forgetRemoval } from '../fencing/removal.ts';
 import { outdatedDataCopyMessage } from '../fencing/start-checks.ts';
-import { findRejoinableMembers, recordForcedRemovals } from '../fencing/raft-log.ts';
+import { findRejoinableMembers, isForcedStartEntry, recordForcedRemovals } from '../fencing/raft-log.ts';
 import { planForceNewCluster } from '../bootstrap/force-new-cluster.ts';
-import { readStoredMembers } from '../membership/conf-state.ts';
+import { findDatabaseFiles } from '../bootstrap/database-file.ts';
+import { encodeSnapshotData } from '../bootstrap/legacy-log.ts';
+import { confStateOfMembers, readStoredMembers } from '../membership/conf-state.ts';
+import { createRevisionBumpEntry, readRevisionBump } from '../membership/revision-bump.ts';
 import type { BackendView } from '../../store/backend.ts';
 import { decodeMetaIndex } from '../../store/revlog/meta.ts';
-import { openWalAtNewestSnapshot } from '../snap/recover.ts';
+import { openWalAtNewestSnapshot, type RecoveredWal } from '../snap/recover.ts';
 import { Snapshotter } from '../snap/snapshotter.ts';
 import { WalError } from '../wal/errors.ts';
 import { clearLostEntriesMarker, readLostEntriesReason } from '../wal/lost-entries.ts';
@@ -69,6 +72,10 @@ export interface SurvivingMember {
    * that the store lacks, since such a write may change nothing. Undefined if the store's rows are unreadable.
    */
   readonly revision: { readonly min: number; readonly max: number } | undefined;
+  /** Whether etcd ran this member last. etcd would not raise the revision, so `cluster rescue` does not ask for that. */
+  readonly isEtcd: boolean;
+  /** The amount by which an earlier rescue raises the revision, if no client has written since; otherwise 0. */
+  readonly bumpedBy: number;
   /** The term of the entry at an index; undefined if the log does not contain that entry, or no longer does. */
   readonly termAt: (index: number) => number | undefined;
 }
@@ -119,6 +126,8 @@ export function readSurvivingMember(
           lastIndex: wal.lastIndex,
           commit: Math.max(wal.hardState.commit, snapshotIndex),
           revision: readRevisionBounds(store, own.wal.entries),
+          isEtcd: wasLastRunByEtcd(tool, paths),
+          bumpedBy: sumRescueBumps(own.wal.entries),
           termAt: (index) => raftTermAtIndex(raft, index),
         };
       } finally {
@@ -136,12 +145,24 @@ function readRevisionBounds(store: ReadOnlyStore, entries: readonly Entry[]): Su
   // A compaction may have removed the row of the newest revision.
   const compacted = meta.find(([key]) => utf8Text(key) === 'scheduledCompactRev')?.[1];
   try {
-    const min = Math.max(1, store.readLastRevision(), (compacted && parseRevisionKey(compacted)?.main) ?? 0);
+    const stored = Math.max(1, store.readLastRevision(), (compacted && parseRevisionKey(compacted)?.main) ?? 0);
+    // Leave out the bump of a rescue without writes since, so that the result can still be compared with backups.
+    const min = stored - sumRescueBumps(entries, applied);
     return { min, max: min + entries.filter((entry) => entry.Index > applied && mayCreateRevision(entry)).length };
   } catch (error) {
     if (error instanceof BoltFormatError) return undefined;
     throw error;
   }
+}
+
+/** A bbolt file alone does not show that: tsetcd exports one at a graceful shutdown. */
+const wasLastRunByEtcd = ({ disk }: OfflineToolContext, { snapDir }: DataDirPaths): boolean =>
+  ['foreign', 'changed'].includes(findDatabaseFiles(disk, snapDir).kind);
+
+/** The sum of the revision bumps up to index `last` that no client's write follows. */
+function sumRescueBumps(log: readonly Entry[], last = Infinity): number {
+  const since = log.slice(log.findLastIndex((entry) => !isForcedStartEntry(entry)) + 1);
+  return since.reduce((sum, entry) => sum + (entry.Index <= last ? readRevisionBump(entry) : 0), 0);
 }
 
 function mayCreateRevision({ Type, Data }: Entry): boolean {
@@ -251,6 +272,8 @@ export interface ForceSingleMemberOptions {
   readonly copy: string;
   /** This member's peer URLs, used if its store does not list the member itself. */
   readonly peerUrls: readonly string[];
+  /** The member raises its revision by this amount at its next start, and compacts its history. The bump of an earlier rescue counts, if no client has written since. Ignored for etcd's directory. */
+  readonly bumpRevision?: number;
 }
 
 /**
@@ -286,15 +309,24 @@ export function forceSingleMemberCluster(tool: OfflineToolContext, options: Forc
       const { wal, entries, hardState, metadata, snapshot } = recovered;
       try {
         const { index: snapshotIndex = 0, term: snapshotTerm = 0 } = snapshot?.metadata ?? {};
-        const { added, hardState: last } = planForceNewCluster({
+        const backend = await readMembership(tool, dataDir, snapshotIndex);
+        const { added, hardState: forced } = planForceNewCluster({
           config: { initialAdvertisePeerUrls: options.peerUrls, maxLearners: Infinity },
           memberId: Metadata.decode(metadata).NodeID,
-          backend: await readMembership(tool, dataDir, snapshotIndex),
+          backend,
           entries,
           snapshotIndex,
           snapshotTerm,
           hardState,
         });
+        const wanted = wasLastRunByEtcd(tool, paths) ? 0 : (options.bumpRevision ?? 0);
+        const bump = wanted - sumRescueBumps(entries);
+        if (bump > 0) {
+          if (snapshot === undefined)
+            await Promise.race([snapshotStore(dataDir, recovered, snapshotter, backend), failure]);
+          added.push(createRevisionBumpEntry(bump, { Term: forced.term, Index: forced.commit + 1 }));
+        }
+        const last = { ...forced, commit: added.at(-1)?.Index ?? forced.commit };
         recordForcedRemovals(markers, added, clock.wall());
         await Promise.race([new Promise<void>((resolve) => wal.save(added, last, true, resolve)), failure]);
       } finally {
@@ -306,6 +338,7 @@ export function forceSingleMemberCluster(tool: OfflineToolContext, options: Forc
         markers.write('sole-by-choice', new Set());
         clearLostEntriesMarker(disk, paths.walDir);
         markers.remove('others-ran');
+        markers.remove('force-flag');
         forgetRemoval(disk, paths, log);
       } catch (error) {
         if (!(error instanceof DiskError)) throw error;
@@ -321,6 +354,30 @@ export function forceSingleMemberCluster(tool: OfflineToolContext, options: Forc
       letGo();
     }
   });
+}
+
+/**
+ * Takes a raft snapshot at the store's index. With any snapshot, a new member gets the current store instead of the log,
+ * whose bump etcd and older releases would skip. The rescue's own entries must stay in the log for the checks at start.
+ */
+async function snapshotStore(
+  dataDir: string,
+  { wal, entries, hardState }: RecoveredWal,
+  snapshotter: Snapshotter,
+  store: Parameters<typeof planForceNewCluster>[0]['backend'],
+): Promise<void> {
+  const index = store.consistentIndex;
+  const term = entries[index - 1]?.Term;
+  if (term === undefined)
+    throw new OfflineToolError(
+      `the store in ${dataDir} is still empty: start the member briefly, then stop it and try again`,
+      { reason: 'storeEmpty' },
+    );
+  const metadata = { index, term, confState: confStateOfMembers(readStoredMembers(store)) };
+  snapshotter.saveSync({ metadata, data: encodeSnapshotData(store) });
+  const state = { ...hardState, commit: Math.max(hardState.commit, index) };
+  await new Promise<void>((resolve) => wal.save([], state, true, resolve));
+  await new Promise<void>((resolve) => wal.saveSnapshot(metadata, resolve));
 }
 
 /** Reads the members from the store. */

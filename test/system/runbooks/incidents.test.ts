@@ -89,14 +89,22 @@ it.concurrent(
     await Promise.all(cluster.members.map((m) => m.stop('SIGKILL')));
     const [port = 0] = await freePorts(1);
     const moved = respawn(cluster, cluster.member(0), { peerPort: port, advertisedPeerPort: port });
-    const rescue = ['cluster', 'rescue', moved.options.dataDir, '--end-other-members', '--yes', '--timeout=10ms'];
+    const rescue = [
+      'cluster',
+      'rescue',
+      moved.options.dataDir,
+      '--end-other-members',
+      '--yes',
+      '--timeout=10ms',
+      '--bump-revision=0',
+    ];
     expect(await awaitAdvice(moved, 'quorumMissing')).toContain('quorum-loss.md');
     const advice = await awaitAdvice(moved, 'peerUrlsDiffer');
     expect(advice).toContain('change-addresses.md');
     expect(await tsetcd(moved, ...rescue)).toContain('Stop the member');
 
     await moved.stop();
-    expect(await tsetcd(moved, ...rescue)).toMatch(/from revision 4\b.*backup list.*fencing tokens/s);
+    expect(await tsetcd(moved, ...rescue)).toMatch(/of revision 4\b.*backup list.*fencing tokens/s);
     await moved.start();
     expect(await tsetcd(moved, 'get', 'key', '-w=fields')).toContain('"Revision" : 4');
     expect(await tsetcd(moved, 'doctor')).toMatch(/no member can join.*member update/s);

@@ -39,6 +39,8 @@ const log = (id: bigint, terms: readonly number[], more: Partial<SurvivingMember
   lastIndex: terms.length,
   commit: terms.length,
   revision: { min: 7, max: 7 },
+  isEtcd: false,
+  bumpedBy: 0,
   termAt: (index) => terms[index - 1],
   ...more,
 });
@@ -78,12 +80,20 @@ async function refusal(...words: string[]): Promise<Failure> {
 describe('the report of `cluster rescue`', () => {
   const revisionAdvice = `
 Before you decide (docs/runbooks/quorum-loss.md):
-  m1 continues from revision 7.
+  m1 has the data of revision 7.
   A backup may be newer. If \`tsetcd backup list --from LOCATION\` shows a higher revision, restore that instead.
+  The rescue adds 1000000000 to that revision, and compacts the history, so watchers must read their keys again.
 `;
-  const reuseWarning = `  The revisions of lost writes are used again, so fencing tokens can repeat, and watchers can miss changes.
-  The runbook shows how to keep revisions increasing.
-`;
+
+  it.each([
+    { why: 'with --bump-revision=0', flags: ['--bump-revision=0'], more: {}, advice: 'leave out --bump-revision=0' },
+    { why: "for etcd's directory", flags: [], more: { isEtcd: true }, advice: 'The runbook shows how' },
+  ])('warns that revisions are used again $why', async ({ flags, more, advice }) => {
+    logs = [log(1n, [1, 1], more)];
+    const { stdout } = await rescue(['/m1', '--dry-run', ...flags]);
+    expect(stdout).toMatch(new RegExp(`fencing tokens can repeat.*${advice}`, 's'));
+    expect(stdout).not.toContain('The rescue adds');
+  });
 
   it('gives both bounds of the revision if the store is behind the log', async () => {
     logs = [log(1n, [1, 1], { revision: { min: 7, max: 9 } })];
@@ -109,7 +119,7 @@ Forcing a new cluster from m1:
   Removed from the cluster: abc, m2, m3, m5. They can join again, with empty data directories.
   The cluster then has one member, and no fault tolerance until others have joined.
   Its directory is copied first, which takes up to 102 MB; 159 MB are free on that disk.
-${revisionAdvice}${reuseWarning}`,
+${revisionAdvice}`,
     });
   });
 
@@ -143,7 +153,7 @@ Forcing a new cluster from m1:
   Removed from the cluster: m2, m3. They can join again, with empty data directories.
   The cluster then has one member, and no fault tolerance until others have joined.
   Its directory is copied first, which takes up to 102 MB; 159 MB are free on that disk.
-${revisionAdvice}${reuseWarning}`);
+${revisionAdvice}`);
   });
 
   it('does not count a member that no longer starts towards a majority', async () => {
@@ -173,7 +183,13 @@ ${revisionAdvice}`);
 });
 
 describe('cluster rescue', () => {
-  const sole = { dataDir: '/m1', walDir: '', copy: '/m1.before-rescue', peerUrls: [`http://${unreachableEndpoint}`] };
+  const sole = {
+    dataDir: '/m1',
+    walDir: '',
+    copy: '/m1.before-rescue',
+    peerUrls: [`http://${unreachableEndpoint}`],
+    bumpRevision: 1e9,
+  };
   beforeEach(() => {
     logs = [log(1n, [1, 2]), log(2n, [1])];
   });
@@ -231,6 +247,7 @@ ${otherSettingsHint}
 describe('`cluster rescue` safety checks', () => {
   it.each<readonly [readonly string[], unknown]>([
     [[], exitsWith(128, 'missingArgument')],
+    [['/m1', '--bump-revision=1000000000001'], exitsWith(128, 'flagOutOfRange')],
     [['/m1', '/m2', '--wal-dir=/wal'], exitsWith(128, 'walDirWithMultipleDataDirs', '--wal-dir')],
     [['/m1', '/other'], exitsWith(128, 'dataDirsOfDifferentClusters', '/other', ' d,', '/m1 to c')],
     [['/m1', '/copy'], exitsWith(128, 'dataDirsOfSameMember', '/copy', '/m1')],
