@@ -174,6 +174,7 @@ function migrationCommand(name: 'migrate-from-etcd' | 'migrate-to-etcd', summary
           to: flags.string('to'),
           toWalDir: flags.string('to-wal-dir'),
           wholeCluster: flags.bool('whole-cluster'),
+          dropsV2Keys: inv.program.env['TSETCD_DROP_V2_KEYS'] === '1',
         }),
       );
       const hex = (id: bigint): string => BigInt.asUintN(64, id).toString(16);
@@ -208,7 +209,7 @@ export const etcdutlRootCommand = defineCommand({
     migrationCommand(
       'migrate-from-etcd',
       'Convert an etcd data directory for tsetcd',
-      'Creates a tsetcd data directory from that of an etcd member, with the same IDs, revision, leases and users. Keys of the v2 API are left behind, with a warning.',
+      'Creates a tsetcd data directory from that of an etcd member, with the same IDs, revision, leases and users. A directory with keys of the v2 API is refused; TSETCD_DROP_V2_KEYS=1 leaves them behind.',
     ),
     migrationCommand(
       'migrate-to-etcd',

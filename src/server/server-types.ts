@@ -85,6 +85,8 @@ export interface ServerOptions {
    * invoked as `etcd`. Otherwise such a directory is refused.
    */
   readonly upgradesEtcd?: boolean | undefined;
+  /** Whether that conversion may leave keys of the v2 API behind. */
+  readonly dropsV2Keys?: boolean | undefined;
   /**
    * Called when the member is assembled and begins to talk to others. It serves clients only when
    * `startServer` resolves.

@@ -100,6 +100,7 @@ export async function runServer(
       ...createServerDependencies(server, { disk, log, runtime }),
       loadConsole: () => import('../../member-console.ts'),
       upgradesEtcd: called === 'etcd',
+      dropsV2Keys: env.TSETCD_DROP_V2_KEYS === '1',
       checkReadiness: pod?.checkReadiness,
       onBuilt(built) {
         pod?.onBuilt(built);

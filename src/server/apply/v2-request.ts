@@ -28,6 +28,8 @@ export interface V2Request {
   readonly method: string;
   readonly path: string;
   readonly value: string;
+  /** Whether a deletion includes the keys below a directory. */
+  readonly isRecursive: boolean;
 }
 
 /**
@@ -53,12 +55,14 @@ const internalV2Path = /^\/0\/(?:members\/[0-9a-fA-F]{1,16}\/attributes|version)
 /** Never throws: a request that cannot be decoded is a write with the method `unknown`. */
 export function decodeV2Request(data: Uint8Array): V2Request {
   const texts = ['', '', ''];
+  let isRecursive = false;
   const r = new ProtoReader(data);
   try {
     while (r.pos < data.length) {
       const tag = r.varint32();
-      // Field 2 is the method, field 3 the path, field 4 the value.
+      // Field 2 is the method, field 3 the path, field 4 the value, field 12 the flag `recursive`.
       if (tag === 0x12 || tag === 0x1a || tag === 0x22) texts[(tag >> 3) - 2] = utf8Text(r.bytes());
+      else if (tag === 0x60) isRecursive = r.varint32() !== 0;
       else r.skip(tag);
     }
   } catch (error) {
@@ -66,8 +70,14 @@ export function decodeV2Request(data: Uint8Array): V2Request {
     texts[0] = 'unknown';
   }
   const [method = '', path = '', value = ''] = texts;
-  if (method === 'QGET' || method === 'SYNC') return { kind: 'read', method, path, value };
-  return { kind: method === 'PUT' && internalV2Path.test(path) ? 'internal' : 'write', method, path, value };
+  if (method === 'QGET' || method === 'SYNC') return { kind: 'read', method, path, value, isRecursive };
+  return {
+    kind: method === 'PUT' && internalV2Path.test(path) ? 'internal' : 'write',
+    method,
+    path,
+    value,
+    isRecursive,
+  };
 }
 
 /** Skips a v2 request that changes no user's data. @throws V2RequestError for a write */

@@ -21,6 +21,7 @@ const peerVersionMs = 3000;
 export interface InPlaceConversionOptions {
   readonly remote?: Pick<RemoteClusterSource, 'version'> | undefined;
   readonly forcesNewCluster?: boolean;
+  readonly dropsV2Keys?: boolean;
 }
 
 /**
@@ -30,7 +31,7 @@ export interface InPlaceConversionOptions {
 export async function convertEtcdDatabaseInPlace(
   tool: OfflineToolContext,
   paths: DataDirPaths,
-  { remote, forcesNewCluster = false }: InPlaceConversionOptions = {},
+  { remote, forcesNewCluster = false, dropsV2Keys = false }: InPlaceConversionOptions = {},
 ): Promise<void> {
   let release: () => void;
   try {
@@ -45,7 +46,8 @@ export async function convertEtcdDatabaseInPlace(
   }
   const built = `${paths.snapDir}/tmp-db-adopted`;
   try {
-    await convertEtcdDatabase(tool, { paths, raft: readRaftState(tool, paths), forcesNewCluster }, async (plan) => {
+    const source = { paths, raft: readRaftState(tool, paths), forcesNewCluster, dropsV2Keys };
+    await convertEtcdDatabase(tool, source, async (plan) => {
       if (remote !== undefined && !forcesNewCluster) await refuseOldPeers(plan.peersOfOldCluster, remote);
       tool.disk.removeTree(built);
       return built;

@@ -31,6 +31,8 @@ export interface ConversionSource {
   readonly forcesNewCluster: boolean;
   /** `--skip-corrupt`, with which malformed users, roles and alarms do not prevent the recovery of the keys. */
   readonly salvages: boolean;
+  /** Whether keys of the v2 API are left behind. Otherwise they prevent the conversion. */
+  readonly dropsV2Keys: boolean;
 }
 
 export interface ConversionWarning {
@@ -60,6 +62,12 @@ export function checkConversion(source: ConversionSource): ConversionPlan {
       reason: 'walOfAnotherMember',
     });
   for (const entry of raft.wal.entries) if (entry.Index > position.index) refuseUnappliableEntry(entry);
+  const v2Keys = findV2Keys(raft);
+  if (v2Keys.length > 0 && !source.dropsV2Keys)
+    throw new OfflineToolError(
+      `keys of the v2 API would be lost: ${formatNames(v2Keys)}. Copy them to the v3 API while etcd 3.5 or older runs. If they are copied, expired or not needed, set TSETCD_DROP_V2_KEYS=1`,
+      { reason: 'v2KeysLeftBehind' },
+    );
   decodeBucket(source, 'authUsers', (_, value) => User.decode(value));
   decodeBucket(source, 'alarm', (key) => AlarmMember.decode(key));
   const roles = decodeBucket(source, 'authRoles', (_, value) => Role.decode(value));
@@ -74,7 +82,7 @@ export function checkConversion(source: ConversionSource): ConversionPlan {
     peersOfOldCluster: isOld ? latest.members.filter((m) => m.id !== memberId) : [],
     warnings: [
       ...findWarnings({
-        v2Keys: findV2Keys(raft),
+        v2Keys,
         roles,
         staleIds,
         isForeign,
@@ -143,10 +151,11 @@ function findV2Keys({ snapshot, wal }: PersistedRaftState): string[] {
   const paths = new Set(snapshot === undefined ? [] : decodeV2StoreSnapshot(snapshot.data).keys());
   for (const entry of wal.entries) {
     if (!isV2Entry(entry)) continue;
-    const { kind, method, path } = decodeV2Request(entry.Data);
+    const { kind, method, path, isRecursive } = decodeV2Request(entry.Data);
     if (kind !== 'write') continue;
-    if (method === 'DELETE') paths.delete(path);
-    else paths.add(path);
+    paths[method === 'DELETE' ? 'delete' : 'add'](path);
+    if (method === 'DELETE' && isRecursive)
+      for (const known of paths) if (known.startsWith(`${path}/`)) paths.delete(known);
   }
   return [...paths].filter((path) => path.startsWith('/1/')).map((path) => path.slice('/1'.length));
 }
@@ -161,7 +170,7 @@ function* findWarnings(found: {
   if (found.v2Keys.length > 0)
     yield {
       event: 'v2KeysLeftBehind',
-      message: `keys of the v2 API are not converted: ${formatNames(found.v2Keys)}. If they are still needed, copy them to the v3 API while etcd 3.5 or older runs`,
+      message: `keys of the v2 API are not converted: ${formatNames(found.v2Keys)}`,
     };
   const roles = found.roles.filter((role) => !role.keyPermission.every(isValidPermissionRange));
   if (roles.length > 0)

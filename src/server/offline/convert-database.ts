@@ -19,6 +19,7 @@ export interface EtcdDataDir {
   readonly paths: DataDirPaths;
   readonly raft: PersistedRaftState;
   readonly forcesNewCluster: boolean;
+  readonly dropsV2Keys: boolean;
 }
 
 export interface ConvertedStore {
@@ -38,14 +39,14 @@ const importSliceMs = 50;
  */
 export async function convertEtcdDatabase(
   tool: OfflineToolContext,
-  { paths, raft, forcesNewCluster }: EtcdDataDir,
+  { paths, raft, forcesNewCluster, dropsV2Keys }: EtcdDataDir,
   accept: (plan: ConversionPlan) => string | Promise<string>,
 ): Promise<ConvertedStore> {
   const file = tool.disk.open(findEtcdDatabase(tool, paths, raft), { write: false });
   try {
     const store = new BoltStore(new BoltReader(file, { onCorruption: tool.salvage?.leftOut }));
     const salvages = tool.salvage !== undefined;
-    const plan = checkConversion({ store, raft, walDir: paths.walDir, forcesNewCluster, salvages });
+    const plan = checkConversion({ store, raft, walDir: paths.walDir, forcesNewCluster, salvages, dropsV2Keys });
     const dir = await accept(plan);
     for (const { event, message } of plan.warnings) tool.log.warn(message, { event });
     return await buildStore(tool, store, plan, dir);

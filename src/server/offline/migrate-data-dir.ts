@@ -48,6 +48,8 @@ export interface DataDirMigrationOptions {
    * Without it, a member of a multi-member cluster older than etcd 3.6 is refused.
    */
   readonly wholeCluster?: boolean;
+  /** Whether keys of the v2 API are left behind. Otherwise a directory that has some is refused. */
+  readonly dropsV2Keys?: boolean;
 }
 
 export interface DataDirMigrationResult extends ConvertedStore {
@@ -62,8 +64,9 @@ export function migrateFromEtcd(
 ): Promise<DataDirMigrationResult> {
   // Beside the directory's own WAL, another cluster's database was copied there on purpose.
   const forcesNewCluster = options.walDir === '';
+  const { dropsV2Keys = false } = options;
   return migrateDataDir(tool, options, 'etcd', (old, raft, createTarget) =>
-    convertEtcdDatabase(tool, { paths: old, raft, forcesNewCluster }, ({ peersOfOldCluster }) => {
+    convertEtcdDatabase(tool, { paths: old, raft, forcesNewCluster, dropsV2Keys }, ({ peersOfOldCluster }) => {
       // A 3.7 member's entries crash a 3.4 member at every start, and 3.7 cannot read those of a 3.5 member.
       if (peersOfOldCluster.length > 0 && options.wholeCluster !== true)
         throw new OfflineToolError(

@@ -67,7 +67,9 @@ export async function prepareDataDir(
   let facts = inspectDataDir(disk, paths, files);
   const wasRewound = files.storeDir === paths.backendDir && repairStoreFromWal({ disk, log, paths }, facts);
   if (wasRewound) facts = inspectDataDir(disk, paths, files);
-  const corruptDb = await prepareStore({ ...options, remote }, paths, facts);
+  // The log of a member that was converted earlier may still show the v2 keys that it left behind then.
+  const dropsV2Keys = options.dropsV2Keys === true || files.kind !== 'foreign';
+  const corruptDb = await prepareStore({ ...options, remote, dropsV2Keys }, paths, facts);
   const retireBoltFile = (): void => {
     if (corruptDb !== undefined)
       log.warn('the bbolt file is corrupt; continuing with db.store, which matches the WAL', {
@@ -118,14 +120,14 @@ function foreignDatabase(paths: DataDirPaths): string {
 
 /** Converts a database written by etcd or its tools to a store. */
 async function convertBoltDatabase(options: ServerOptions, paths: DataDirPaths): Promise<void> {
-  const { config, disk, clock, log, remote } = options;
+  const { config, disk, clock, log, remote, dropsV2Keys = false } = options;
   const start = clock.mono();
   log.info("importing etcd's bbolt file", { path: paths.databaseFile });
   const { convertEtcdDatabaseInPlace } = await import('../offline/adopt.ts');
   await convertEtcdDatabaseInPlace(
     { disk, clock, log, storageLog: log, lockTimeoutMs: 1, memory: reducedStoreMemory(config) },
     paths,
-    { remote, forcesNewCluster: config.forceNewCluster },
+    { remote, forcesNewCluster: config.forceNewCluster, dropsV2Keys },
   );
   log.info("imported etcd's bbolt file", {
     event: 'boltFileImported',

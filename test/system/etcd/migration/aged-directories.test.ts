@@ -1,7 +1,7 @@
 // Converts data directories that etcd 3.4 to 3.7 have aged, and compares the result with etcd's own upgrade of a copy.
 // TSETCD_FULL=1 makes the directories afresh, takes each by both routes, and returns to etcd 3.5.
 // @module-tag long
-import { describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { referenceProgram } from '../../../support/member.ts';
 import { AgedCluster, base64, peerUrl, type Release } from './aged-cluster.ts';
 import { histories, putV2Key } from './histories.ts';
@@ -16,6 +16,10 @@ async function expectUnchanged(cluster: AgedCluster, { names, expected }: Sample
   await cluster.start(names, release);
   for (const name of names) expect(await observe(cluster, name), `${name} on ${release}`).toEqual(expected);
 }
+
+// Most histories write keys of the v2 API.
+beforeEach(() => void vi.stubEnv('TSETCD_DROP_V2_KEYS', '1'));
+afterEach(() => void vi.unstubAllEnvs());
 
 describe.for(Object.keys(histories).map((name, i) => [name, i] as const))('the directories of %s', ([name, i]) => {
   let made: Promise<Sample> | undefined;
@@ -48,6 +52,15 @@ it('migrate-from-etcd reports the revision, and the v2 keys of the raft snapshot
   const output = await sample.unpack().convert('a', 'from');
   expect(output).toContain(`at revision ${sample.expected['revision']}\n`);
   expect(output).toMatch(/"\/in-snapshot", "\/in-log".*v2KeysLeftBehind/);
+});
+
+it('both conversions refuse v2 keys by default', { timeout }, async () => {
+  vi.unstubAllEnvs();
+  const cluster = readSample('3.4-snapshot').unpack();
+  await expect(cluster.convert('a', 'from')).rejects.toThrow('TSETCD_DROP_V2_KEYS=1');
+  await cluster.spawn('a', 'as-etcd', ['a']);
+  expect(await cluster.exited('a')).toMatchObject({ code: 20 });
+  expect(cluster.log('a')).toContain('TSETCD_DROP_V2_KEYS=1');
 });
 
 it('a new member joins a converted cluster whose log had v2 writes and old grants', { timeout }, async () => {

@@ -32,6 +32,8 @@ const v2 = (...texts: string[]): Logged => ({
   Data: Buffer.concat(texts.map((text, i) => Buffer.from([(i + 2) * 8 + 2, text.length, ...utf8Bytes(text)]))),
 });
 
+const recursive = ({ Type, Data }: Logged): Logged => ({ Type, Data: Buffer.concat([Data, Buffer.of(0x60, 1)]) });
+
 let disk: MemoryDisk;
 let tool: OfflineToolContext;
 let events: unknown[];
@@ -105,13 +107,16 @@ describe('the members of etcd 3.5 and older', () => {
 });
 
 it.each([
-  [5, '"/k4". If'],
-  [6, '"/k4" and 1 more. If'],
+  [5, '"/k3", "/k4"'],
+  [6, '"/k4" and 1 more'],
 ])('the warning about %i v2 keys names five, and counts any others', async (count, ending) => {
   const messages: string[] = [];
   const puts = Array.from({ length: count }, (_, i) => v2('PUT', `/1/k${i}`));
   await writeDir({ index: 1 + count }, puts);
-  await migrateFromEtcd({ ...tool, log: { ...tool.log, warn: (message) => void messages.push(message) } }, move);
+  await migrateFromEtcd(
+    { ...tool, log: { ...tool.log, warn: (message) => void messages.push(message) } },
+    { ...move, dropsV2Keys: true },
+  );
   expect(messages).toEqual([expect.stringContaining(ending)]);
 });
 
@@ -138,13 +143,20 @@ describe('a database that does not list the member of its WAL', () => {
 });
 
 describe.each([
-  ['migrate-from-etcd', (): Promise<unknown> => migrateFromEtcd(tool, move)],
-  ['the automatic conversion', (): Promise<unknown> => convertEtcdDatabaseInPlace(tool, paths)],
+  ['migrate-from-etcd', (options = {}): Promise<unknown> => migrateFromEtcd(tool, { ...move, ...options })],
+  ['the automatic conversion', (options = {}): Promise<unknown> => convertEtcdDatabaseInPlace(tool, paths, options)],
 ])('%s', (_, convert) => {
   const entry = (bytes: Uint8Array): [Uint8Array, Uint8Array][] => [[utf8Bytes('name'), bytes]];
   const truncated = Buffer.of(0x22, 9);
 
   it.each<[string, DatabaseSpec, Logged[], string]>([
+    ['a v2 key', { index: 2 }, [v2('PUT', '/1/key')], 'TSETCD_DROP_V2_KEYS=1'],
+    [
+      'a v2 key that a failed deletion has left',
+      { index: 3 },
+      [v2('PUT', '/1/d/key'), v2('DELETE', '/1/d')],
+      '"/d/key"',
+    ],
     ['a pending v2 write', { index: 1 }, [v2('PUT', '/1/key')], 'put any key with the v3 API'],
     ['a malformed entry', { index: 1 }, [{ Type: EntryType.EntryNormal, Data: truncated }], 'entry 2'],
     ['a malformed user', { index: 1, buckets: { authUsers: entry(truncated) } }, [], 'bucket authUsers'],
@@ -161,7 +173,7 @@ describe.each([
 
   it.each<[string, DatabaseSpec, Logged[], string[]]>([
     ['pending v2 reads', { index: 1 }, [v2('QGET', ''), v2('SYNC', '')], []],
-    ['a v2 key', { index: 2 }, [v2('PUT', '/1/key')], ['v2KeysLeftBehind']],
+    ['a deleted v2 directory', { index: 3 }, [v2('PUT', '/1/d/key'), recursive(v2('DELETE', '/1/d'))], []],
     ['a deleted v2 key', { index: 3 }, [v2('PUT', '/1/key'), v2('DELETE', '/1/key')], []],
     ['a grant with an empty key', { index: 1, buckets: role('') }, [], ['grantWithoutEffect']],
     ['a grant of all keys', { index: 1, buckets: role('\0') }, [], []],
@@ -175,6 +187,12 @@ describe.each([
     await writeDir(stored, entries);
     await convert();
     expect(events).toEqual(warnings);
+  });
+
+  it('leaves v2 keys behind on request, and names them', async () => {
+    await writeDir({ index: 2 }, [v2('PUT', '/1/key')]);
+    await convert({ dropsV2Keys: true });
+    expect(events).toEqual(['v2KeysLeftBehind']);
   });
 });
 
