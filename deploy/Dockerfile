@@ -50,6 +50,8 @@ LABEL org.opencontainers.image.title="tsetcd" org.opencontainers.image.licenses=
 COPY --from=files /program /usr/local
 COPY --from=files --chown=1000:1000 /volume /var/lib
 ENV MALLOC_TRIM_THRESHOLD_=131072 MALLOC_ARENA_MAX=2 TSETCD_HEALTH_SOCKET=1
+# Relative, like etcd's default, so that it follows a working directory that was set to another volume.
+ENV TSETCD_DEFAULT_DATA_DIR=data
 USER 1000
 WORKDIR /var/lib/tsetcd
 VOLUME /var/lib/tsetcd

@@ -10,7 +10,7 @@ import { parseJoinAddress } from '../../server/config/join.ts';
 import { ConfigError } from '../../server/config/config-error.ts';
 import { type RawServerOptions, readServerOptions } from '../../server/config/options.ts';
 import { serverHelpText, serverVersionText } from '../../server/config/usage.ts';
-import { applyContainerDefaults } from './container.ts';
+import { applyDefaultDataDir, applyContainerDefaults } from './container.ts';
 import { createTextLogSink } from './terminal-log.ts';
 import type { ServerOptions } from '../../server/server-types.ts';
 import { formatFileOpenError, configFailure } from './failure.ts';
@@ -83,6 +83,7 @@ export async function configure(
   let log = fallback;
   try {
     if (words.includes('--container-defaults')) options = applyContainerDefaults(options);
+    options = applyDefaultDataDir(options, env.TSETCD_DEFAULT_DATA_DIR);
     if (words.includes('--check-config')) {
       const { explainConfig } = await import('./check-config.ts');
       process.stdout.write(explainConfig(options, { argv }));

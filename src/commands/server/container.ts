@@ -1,5 +1,5 @@
 /** Support for the `tsetcd` container image: defaults that `ETCD_*` variables can override, and a health check. */
-import { statSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
 import type { Log } from '../../base/log.ts';
 import { alarmName } from '../../server/alarm/alarm-store.ts';
@@ -20,6 +20,16 @@ export function applyContainerDefaults(options: RawServerOptions): RawServerOpti
   if (options.configFile !== undefined) return options;
   const missing = [...containerDefaults].filter(([name]) => !options.given.has(name));
   return { ...options, values: new Map([...options.values, ...missing]) };
+}
+
+/**
+ * Applies `TSETCD_DEFAULT_DATA_DIR`, with which the image finds its data even if a user's command replaces the one with
+ * `--container-defaults`. A member that already has etcd's default directory keeps it.
+ */
+export function applyDefaultDataDir(options: RawServerOptions, dir = ''): RawServerOptions {
+  const { values } = options;
+  if (dir === '' || values.get('data-dir') !== '' || existsSync(`${String(values.get('name'))}.etcd`)) return options;
+  return { ...options, values: new Map([...values, ['data-dir', dir]]) };
 }
 
 /** The same timeout as `endpoint health`. */

@@ -1,9 +1,17 @@
 // Tests the server's defaults for containers.
 import { randomUUID } from 'node:crypto';
+import { mkdirSync } from 'node:fs';
+import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
-import { applyContainerDefaults, checkHealth, serveHealthSocket } from '../../../../src/commands/server/container.ts';
+import {
+  applyContainerDefaults,
+  applyDefaultDataDir,
+  checkHealth,
+  serveHealthSocket,
+} from '../../../../src/commands/server/container.ts';
 import { readServerOptions } from '../../../../src/server/config/options.ts';
+import { scratch } from '../../../support/member.ts';
 
 describe('--container-defaults', () => {
   const read = (argv: string[], env: Record<string, string> = {}) => {
@@ -25,6 +33,24 @@ describe('--container-defaults', () => {
 
   it('is ignored when a configuration file is used', () => {
     expect(read([], { ETCD_CONFIG_FILE: 'etcd.json' })[0]).toBe('');
+  });
+});
+
+describe('TSETCD_DEFAULT_DATA_DIR', () => {
+  const read = (...argv: string[]) =>
+    applyDefaultDataDir(
+      readServerOptions({ argv, env: {}, readFile: () => '{}', parseYaml: JSON.parse }),
+      'data',
+    ).values.get('data-dir');
+
+  it('applies unless a data directory is set', () => {
+    expect({ unset: read('--name=m1'), set: read('--data-dir=/own') }).toEqual({ unset: 'data', set: '/own' });
+  });
+
+  it("yields to etcd's default directory if that exists", () => {
+    const name = join(scratch().dir, 'm1');
+    mkdirSync(`${name}.etcd`);
+    expect(read(`--name=${name}`)).toBe('');
   });
 });
 
