@@ -3,7 +3,7 @@ import { isConfChangeEntry } from './confchange/codec.ts';
 import { StateType } from './machine.ts';
 import { newRaftMessage, leaderTransferContext, messageTypeName } from './message.ts';
 import type { Raft } from './raft.ts';
-import { MessageType } from './types.ts';
+import { MessageType, noMemberId } from './types.ts';
 
 /**
  * `transfer`: the leader requested the campaign (a leadership transfer), so there is no pre-vote, and voters respond
@@ -15,7 +15,10 @@ export type CampaignKind = 'pre-vote' | 'election' | 'transfer';
 const scanBytes = 1 << 20;
 
 export function campaignIfDue(r: Raft): void {
-  if (r.electionElapsed < r.randomizedElectionTicks || !r.isPromotable) return;
+  if (r.electionElapsed < r.randomizedElectionTicks) return;
+  // A learner cannot campaign, but must not report a leader that it no longer hears.
+  if (r.tracker.get(r.id)?.isLearner === true) r.lead = noMemberId;
+  if (!r.isPromotable) return;
   r.electionElapsed = 0;
   r.campaign();
 }

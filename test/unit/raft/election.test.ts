@@ -76,6 +76,15 @@ test('a campaign polls both halves of a joint configuration; learners neither vo
   }
 });
 
+test('a learner forgets a leader that stays silent, until it hears from it again', () => {
+  const learner = new TestNode(confStateWith({ voters: [2n], learners: [1n] }));
+  learner.step(T.MsgHeartbeat, 2, { term: 5 });
+  expect(learner.tick(1).node.status().lead).toBe(2n);
+  expect(learner.tick(50).node.status().lead).toBe(0n);
+  learner.step(T.MsgHeartbeat, 2, { term: 5 });
+  expect(learner.node.status().lead).toBe(2n);
+});
+
 test('a candidate counts only vote responses that belong to its current campaign', () => {
   const member = new TestNode(voters(1, 2, 3), { preVote: true, initial: initialWith([], 0, 0) });
   member.node.campaign();
