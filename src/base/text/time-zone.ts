@@ -55,8 +55,12 @@ export function parseTimeZone(text: string, nearMs: number, localTimeZone: TimeZ
   if (text.includes('/')) return namedZone(text);
   const isLocal = (offsetMs: number): boolean =>
     [nearMs - dayMs, nearMs + dayMs].some((ms) => localTimeZone(ms) === offsetMs);
+  const localName = (): string => Intl.DateTimeFormat().resolvedOptions().timeZone;
   // PST also stands for Philippine Standard Time.
-  if (/^PST$/i.test(text) && Intl.DateTimeFormat().resolvedOptions().timeZone === 'Asia/Manila') return localTimeZone;
+  if (/^PST$/i.test(text) && localName() === 'Asia/Manila') return localTimeZone;
+  // Much of Europe and Africa has the offset of Ireland's or Israel's IST, but means India's by that name.
+  if (/^IST$/i.test(text) && !isLocal(5.5 * hourMs) && !/Dublin|Eire|Jerusalem|Tel_Aviv|Israel/.test(localName()))
+    return undefined;
   const offsets = abbreviations
     .filter(([, names]) => names.split(' ').includes(text.toUpperCase()))
     .map(([h]) => h * hourMs);

@@ -96,10 +96,14 @@ it.each([
 });
 
 it("parseTime accepts an ambiguous zone abbreviation only if it is the local zone's", () => {
-  for (const zone of ['CST', 'XYZ', 'No/Where'])
+  for (const zone of ['CST', 'IST', 'XYZ', 'No/Where'])
     expect(() => read(`2026-03-01 10:00 ${zone}`)).toThrow(refusal('unknown-zone'));
   vi.stubEnv('TZ', 'Asia/Shanghai');
   expect(read('2026-03-01 10:00 CST')).toBe('2026-03-01T02:00:00Z');
+  vi.stubEnv('TZ', 'Asia/Kolkata');
+  expect(read('2026-03-01 10:00 IST')).toBe('2026-03-01T04:30:00Z');
+  vi.stubEnv('TZ', 'Asia/Jerusalem');
+  expect(read('2026-03-01 10:00 IST')).toBe('2026-03-01T08:00:00Z');
 });
 
 it('parseTime requires a zone for a time that daylight saving repeats or skips', () => {
