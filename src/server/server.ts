@@ -23,6 +23,7 @@ import type { CleanupStack } from './start/cleanup-stack.ts';
 import type { WalReplay } from './wal/replay.ts';
 import { prepareDataDir } from './start/open-data-dir.ts';
 import { CurrentStore } from './start/current-store.ts';
+import { exitOnceOutdated } from './start/outdated-exit.ts';
 import { DataFileGuard } from './start/data-file-guard.ts';
 import { guardDisk, isCausedByMissingFiles } from './start/guarded-disk.ts';
 import { RunningMarker } from './start/running-marker.ts';
@@ -210,11 +211,17 @@ async function startComponents(
   );
   const { member, transport, peerNetwork } = made;
   state.wal.areFilesInPlace = () => files.mayChange();
+  let outdatedExit: ReturnType<typeof exitOnceOutdated> | undefined;
   files.start({
     wal: () => state.wal.currentSegment,
     store: () => store.backend.lastSegment,
-    onChange: (areMissing) => member.setFilesMissing(areMissing),
+    onChange(areMissing) {
+      member.setFilesMissing(areMissing);
+      outdatedExit?.cancel();
+      outdatedExit = areMissing ? exitOnceOutdated(member, log, fatalError.report) : undefined;
+    },
   });
+  undo.push(() => outdatedExit?.cancel());
   reportRecoveryToGuard(lone, options, { member, state, initialized, fatalError });
   const hasV2Requests = state.raftInitial.entries.some(isV2Entry);
   releaseRecoveredEntries(state);

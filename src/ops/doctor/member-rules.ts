@@ -9,7 +9,7 @@ import {
   type MemberOverview,
   quotaWarningRatio,
 } from '../../client/health/cluster-health.ts';
-import type { RuleContext, DoctorFinding } from './rule-context.ts';
+import type { RespondingMember, RuleContext, DoctorFinding } from './rule-context.ts';
 import { brokenPeerLinkCauses } from './peer-url-rules.ts';
 import { isLoopback } from '../../client/health/hosts.ts';
 import {
@@ -57,6 +57,28 @@ export function* findMemberProblems(c: RuleContext): Generator<DoctorFinding, vo
   yield* checkUsers(c);
 }
 
+/** Orders members by their data, the newest first. Changes to leases and users create no revision. */
+const compareByNewestData = ({ status: a }: RespondingMember, { status: b }: RespondingMember): number =>
+  (b.header?.revision ?? 0) - (a.header?.revision ?? 0) || b.raftAppliedIndex - a.raftAppliedIndex;
+
+const findNewestData = (c: RuleContext): RespondingMember | undefined => c.met.toSorted(compareByNewestData)[0];
+
+/** Members stop applying writes at different times after they have lost their files, so their copies can differ. */
+function describeMissingFiles(c: RuleContext, id: bigint): [what: string, remedy: string] {
+  const [own, newest] = [c.met.find((m) => m.id === id), findNewestData(c)];
+  const what = `the data files of ${c.nameOf(id)} were removed or replaced while it was running: it accepts no writes`;
+  const rest = 'If the files were moved, move them back. See docs/runbooks/damaged-data.md';
+  if (own === undefined || newest === undefined || compareByNewestData(newest, own) === 0)
+    return [
+      `${what}, and its process may hold the last copy of the data`,
+      `${c.commandAt('snapshot save FILE', own?.id)}  # save a snapshot from it before any restart. ${rest}`,
+    ];
+  return [
+    `${what}, and its data is outdated, at revision ${own.status.header?.revision}`,
+    `${c.commandAt('snapshot save FILE', newest.id)}  # ${newest.name} has the newest data, at revision ${newest.status.header?.revision}. ${rest}`,
+  ];
+}
+
 /** Yields the health findings that `doctor` shares with the web console, adding command-line remedies. */
 function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
   const lines = c.lines();
@@ -65,7 +87,7 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
   const leader = c.health.leader === 0n ? '' : c.health.leader.toString(16);
   const saveFirstRemedy =
     voters.some((m) => reportsMissingFiles(m.status)) &&
-    'restart or replace no member until you have saved a snapshot: snapshot save FILE';
+    `restart or replace no member until you have saved the newest data: ${c.commandAt('snapshot save FILE', findNewestData(c)?.id)}`;
   for (const { kind, severe, member, detail = '' } of c.met.length === 0 ? [] : diagnoseClusterHealth(lines, leader)) {
     const id = BigInt(`0x${member ?? '0'}`);
     const name = c.nameOf(id);
@@ -109,10 +131,7 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
         );
         break;
       case 'files-missing':
-        yield found(
-          `the data files of ${name} were removed or replaced while it was running: it accepts no writes, and its process may hold the last copy of the data`,
-          'save a snapshot from it before any restart: snapshot save FILE. If the files were moved, move them back. See docs/runbooks/damaged-data.md',
-        );
+        yield found(...describeMissingFiles(c, id));
         break;
       case 'two-clusters':
         yield found(

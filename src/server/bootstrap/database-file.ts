@@ -219,14 +219,18 @@ export async function closeAndExportStore(options: CloseStoreOptions): Promise<v
       const message =
         error instanceof StoreCorruptError
           ? 'failed to export the store as a bbolt file at shutdown, because it has a corrupt record'
-          : 'failed to export the store as a bbolt file at shutdown; the store itself is intact';
+          : 'failed to export the store as a bbolt file at shutdown';
       log.warn(message, {
         error: error instanceof Error ? error : new Error(String(error)),
       });
       return false;
     }
   };
-  const exported = await softly(() => exportStoreToBbolt(options));
+  const exported = await softly(() => {
+    // If the directory was deleted under the running member, the export is the only copy of the data.
+    if (disk.stat(snapDir) === undefined) disk.mkdir(snapDir, 0o700);
+    return exportStoreToBbolt(options);
+  });
   await backend.close();
   const left =
     exported &&

@@ -114,7 +114,7 @@ export class DataFileGuard implements DiskGuard {
       event: 'dataFilesMissing',
       ...this.#describe(),
       advice:
-        'this process may hold the last copy of the data: save a snapshot from it before any restart, with tsetcd snapshot save FILE. If the files were moved, move them back. See docs/runbooks/damaged-data.md',
+        'this process may hold the last copy of the data: save a snapshot from it before any restart, with tsetcd snapshot save FILE. If several members report this, use the one with the highest revision, which tsetcd doctor names. If the files were moved within their file system, move them back; never start on a copy, which lacks the last writes. See docs/runbooks/damaged-data.md',
     });
     onChange(true);
   }

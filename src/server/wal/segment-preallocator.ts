@@ -74,6 +74,7 @@ export class WalSegmentPreallocator {
     const wanted = Math.min(this.#segmentBytes, (position - half) * 2 + sliceBytesMax);
     if (this.#filled >= wanted) return;
     if (this.#hasSpace()) this.#fill();
+    else if (this.#disk.stat(this.#dir) === undefined) this.#giveUp(`${this.#dir} is missing`);
     else this.#giveUp(`too little free space in ${this.#dir}`);
   }
 

@@ -605,9 +605,10 @@ export class WAL {
   }
 
   readonly #written = (error: DiskError | undefined, syncMs: number): void => {
-    // If the directory was taken away during a cut, all records have been synced, and only the new name is missing.
-    const isUnnamed = error?.code === 'ENOENT' && (error.op === 'rename' || error.op === 'syncDir');
-    if (error !== undefined && (!isUnnamed || this.areFilesInPlace())) {
+    // A directory that was taken away at the end of a cut cannot be synced, which is no failure of the disk. A failed
+    // rename is fatal: later records would go to a file that no start reads.
+    const isDirGone = error?.code === 'ENOENT' && error.op === 'syncDir';
+    if (error !== undefined && (!isDirGone || this.areFilesInPlace())) {
       this.#fail(error);
       return;
     }

@@ -75,43 +75,55 @@ it.concurrent('an only voter without its files refuses writes, and serves all th
   expect(member.log).toContain('closed etcd server');
 });
 
-it.concurrent('a leader without its files hands over, counts towards no quorum, and resumes with them', async () => {
+it.concurrent('a leader without its files hands over, exits, and starts again with them', async () => {
   const cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'] });
   const victim = await cluster.leader();
-  const [second, third] = cluster.members.filter((m) => m !== victim) as [MemberProcess, MemberProcess];
+  const [second] = cluster.members.filter((m) => m !== victim) as [MemberProcess];
+  const { dataDir } = victim.options;
+
+  renameSync(dataDir, `${dataDir}.moved`);
+  expect(await victim.exit).toMatchObject({ code: 20 });
+  expect(victim.log).toContain('"event":"dataFilesMissingExit"');
+  await cluster.client(second).put('key', 'elsewhere');
+
+  await victim.stop();
+  renameSync(`${dataDir}.moved`, dataDir);
+  await victim.start();
+  expect(await cluster.client(victim).getText('key')).toBe('elsewhere');
+  await cluster.remove();
+});
+
+it.concurrent('a member without its files counts towards no quorum, and resumes with them if it is needed', async () => {
+  const cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd'] });
+  const other = await cluster.leader();
+  const [victim] = cluster.members.filter((m) => m !== other) as [MemberProcess];
   const { dataDir } = victim.options;
   await cluster.client(victim).put('key', 'before');
 
   renameSync(dataDir, `${dataDir}.moved`);
   await untilUnhealthy(victim);
-  await until('another leader', async () => (await cluster.leader()) !== victim, 30_000, 250);
+  await until('the leader to step down', async () => (await cluster.client(other).status()).leader === 0n, 30_000, 250);
 
   expect(await probe(victim)).toEqual(aliveButNotReady);
   expect(await cli(victim, '--command-timeout=1s', 'put', 'key', 'refused')).toMatchObject({ code: 1 });
   expect(await cluster.client(victim).getText('key', { serializable: true })).toBe('before');
   expect(await cli(victim, 'snapshot', 'save', join(scratch().dir, 'saved.db'))).toMatchObject({ code: 0 });
-  const both = connect({ endpoints: [victim.endpoint, second.endpoint] });
-  for (let i = 0; i < 4; i++) await both.put('key', 'elsewhere');
-  both.close();
-  expect((await cli(second, 'doctor', '-w', 'json')).stdout).toContain('"files-missing"');
-
-  await cluster.moveLeader(second);
-  await third.stop('SIGKILL');
-  await expect(cluster.client(second).put('other', 'x', { timeoutMs: 1500 })).rejects.toThrow();
-  await until(
-    'the leader to step down',
-    async () => (await cluster.client(second).status()).leader === 0n,
-    30_000,
-    250,
-  );
+  expect((await cli(other, 'doctor', '-w', 'json')).stdout).toContain('"files-missing"');
 
   renameSync(`${dataDir}.moved`, dataDir);
   await victim.ready();
   await cluster.converged();
-  await victim.stop('SIGKILL');
-  await victim.start();
-  expect(await cluster.client(victim).getText('key')).toBe('elsewhere');
   await cluster.remove();
+});
+
+it.concurrent('the shutdown exports a store whose whole directory was deleted', async () => {
+  const member = await startSingleMember();
+  const snapDir = join(member.options.dataDir, 'member/snap');
+  await cli(member, 'put', 'key', 'last');
+  deleteDataDir({ options: { dataDir: snapDir } });
+  await member.stop();
+  const status = await run(launcher, [program, 'util', 'snapshot', 'status', join(snapDir, 'db'), '-w', 'json']);
+  expect(JSON.parse(status.stdout)).toMatchObject({ revision: 2 });
 });
 
 it.concurrent('members that have all lost their files accept a login, so that their data can be saved', async () => {

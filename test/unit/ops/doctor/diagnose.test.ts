@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { Cluster, Maintenance } from '../../../../src/api/gen/methods.ts';
 import type { Member, StatusResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import type { MessageInit } from '../../../../src/api/proto-io.ts';
+import { dataFilesMissingStatus } from '../../../../src/api/status.ts';
 import type { PeerPortProbe } from '../../../../src/client/health/peer-port-probe.ts';
 import { ScrapedMetrics } from '../../../../src/client/health/metrics-text.ts';
 import type { DoctorFinding } from '../../../../src/ops/doctor/rule-context.ts';
@@ -92,6 +93,19 @@ it.each([
   const metrics = new ScrapedMetrics(`tsetcd_started_after_unclean_stop ${row.unclean}\n`);
   const probes = [visitOf(1, { metrics, upMs: row.minutes * 60_000 }), visitOf(2), visitOf(3)];
   expect(report({ probes })).toEqual({ ...report({}), notes: row.notes });
+});
+
+it('doctor names the newest data among members that have lost their files', () => {
+  const probes = [90, 100, 95].map((revision, i) =>
+    visitOf(i + 1, {}, { header: { revision }, leader: 0n, errors: [dataFilesMissingStatus.message] }),
+  );
+  const missing = findings({ probes }).filter(({ id }) => id === 'files-missing');
+  const remedy = mentioning('snapshot save FILE --endpoints=10.0.0.2:2379');
+  expect(missing).toMatchObject([
+    { what: mentioning('m1', 'outdated'), remedy },
+    { what: mentioning('m2', 'last copy'), remedy },
+    { what: mentioning('m3', 'outdated'), remedy },
+  ]);
 });
 
 it('doctor reports a broken link between two members, with both peer URLs', () => {

@@ -345,7 +345,7 @@ describe('the bbolt export (snap/db)', () => {
       await first.stop();
       disk.fault = () => undefined;
       expect(
-        lines.filter((l) => l.level === 'warn' && l.message.includes('the store itself is intact')).length,
+        lines.filter((l) => l.level === 'warn' && l.message.startsWith('failed to export the store')).length,
         name,
       ).toBe(1);
       expect(isPlaceholderPath(disk, file), name).toBe(true);

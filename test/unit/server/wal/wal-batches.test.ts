@@ -1,7 +1,7 @@
 // Tests how WAL saves are grouped into disk jobs, which jobs are flagged `brief` (small enough to run on the event
 // loop), and the reported metrics.
 import { expect, it } from 'vitest';
-import type { DiskOp } from '../../../../src/base/disk.ts';
+import { DiskError, type DiskOp } from '../../../../src/base/disk.ts';
 import { WAL } from '../../../../src/server/wal/wal.ts';
 import {
   closeAndWait,
@@ -59,6 +59,31 @@ it('WAL flags a disk job as brief only for small saves of a single-member cluste
   const cut = jobs.find((j) => j.kinds.includes('rename'));
   expect(cut).toEqual({ kinds: 'write,truncate,sync,truncate,write,sync,rename,syncDir', brief: false });
   await closeAndWait(m, wal);
+});
+
+it.each([
+  { op: 'rename', isFatal: true },
+  { op: 'syncDir', isFatal: false },
+])('a cut whose $op fails because the directory was moved is fatal: $isFatal', async ({ op, isFatal }) => {
+  const m = createMachine({ segmentBytes: 16_384 });
+  const makeThread = m.disk.thread.bind(m.disk);
+  m.disk.thread = (name) => {
+    const thread = makeThread(name);
+    const submit = thread.submit.bind(thread);
+    thread.submit = (ops, done, brief) => {
+      if (!ops.some(({ kind }) => kind === 'rename')) return submit(ops, done, brief);
+      wal.areFilesInPlace = () => false;
+      submit(ops, () => done(new DiskError({ code: 'ENOENT', op, path: dir }), 0), brief);
+    };
+    return thread;
+  };
+  let [hasFailed, saved] = [false, 0];
+  const wal = WAL.create({ ...m.options, onFatal: () => (hasFailed = true) }, metadata);
+  for (let index = 1; index <= 12 && !hasFailed; index++) {
+    wal.save([entry(index, 1, Buffer.alloc(1900))], undefined, true, () => saved++);
+    await m.clock.run(() => hasFailed || saved === index);
+  }
+  expect({ hasFailed, isComplete: saved === 12 }).toEqual({ hasFailed: isFatal, isComplete: !isFatal });
 });
 
 it('WAL reports each batch written and each sync to its metrics observer', async () => {
