@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Rehearses fail-over.md: loses the primary, promotes its mirror, and fails back, with TLS and users.
-# Then it fails over as planned, while a worker has taken a job.
+# Then it fails over as planned, while a worker has taken a job, and fails back with a mirror of all keys.
 . "$(dirname "$0")/lib.sh"
 
 # mirror FROM [FLAG]: starts the page's mirror from PRIMARY or STANDBY in the background.
@@ -93,7 +93,7 @@ done
 step 'complete the fail-back'
 mirror STANDBY
 typed 'fail-back-'
-typed 'promote "$PRIMARY"'
+retry 'the promotion' typed 'promote "$PRIMARY"'
 mirror_refuses
 has a app/site standby || fail 'the primary lacks a write of the standby'
 has a app/stray '' || fail 'the primary has kept a write in spite of --force'
@@ -118,7 +118,32 @@ worker a 'await take();'
 
 step 'fail over as planned: both jobs return to the queue'
 typed 'fail-over-'
-typed 'wait "$LAST" --for 5s'
+retry 'the promotion' typed 'wait "$LAST" --for 5s'
 mirror_refuses
 [ "$(worker b 'console.log([(await take()).text, (await take()).text].sort().join())')" = one,two ] || fail 'a job was lost'
-echo 'failed over, back, and over again'
+
+# fail_back VALUE [FLAG]: fails back with a key outside app/, and mirrors in the usual direction again.
+fail_back() {
+  at b tsetcd put other/site "$1"
+  typed 'tsetcd export'
+  mirror STANDBY "${2-}"
+  retry 'the comparison' grep 'in sync\|has stopped' "$work/mirror.log"
+  grep 'in sync' "$work/mirror.log" || fail 'the mirror has refused'
+  typed 'fail-back-'
+  retry 'the promotion' typed 'promote "$PRIMARY"'
+  mirror_refuses
+  has a other/site "$1" || fail 'the primary lacks a key outside app/'
+  at a tsetcd put other/site primary
+  mirror PRIMARY
+  retry 'the copy' has b other/site primary
+}
+
+step 'fail back with all keys, over the copy of app/ from the first fail-back'
+fail_back second --force
+
+step 'fail over and back with all keys, without --force'
+typed 'fail-over-'
+retry 'the promotion' typed 'wait "$LAST" --for 5s'
+mirror_refuses
+fail_back third
+echo 'failed over and back three times'
