@@ -70,9 +70,7 @@ export const backupVerifyCommand = defineCommand({
       const checks: CheckResult[] = [];
       const report = (result: CheckResult): void => {
         checks.push(result);
-        // Scripts parse the word "sound".
-        const message = process.stdout.isTTY === true ? result.message.replace(/\bsound$/, 'verified') : result.message;
-        if (!isJson) writeStdout(`${result.backup === undefined ? '' : `${result.backup}: `}${message}\n`);
+        if (!isJson) writeStdout(`${result.backup === undefined ? '' : `${result.backup}: `}${result.message}\n`);
       };
       if (inv.flags.given('max-age')) report(await checkAge(inv, all));
       if (inv.flags.bool('restore')) report(await checkRestore(inv, all));

@@ -149,7 +149,6 @@ it('`backup verify` reports which backups are corrupt or truncated', async () =>
     `${c}: sound`,
   ]);
   expect(await backup(['verify', from, c])).toMatchObject({ code: 0, stdout: `${c}: sound\n` });
-  expect((await cli.run(['backup', 'verify', from, c], { terminal: true })).stdout).toBe(`${c}: verified\n`);
   expect(await backup(['verify', from, 'other'])).toMatchObject({ code: 1 });
 });
 
