@@ -2,8 +2,6 @@
 #
 #   docker build -t tsetcd .
 #   docker build --target etcd -t REGISTRY/etcd:3.7.5-0 .
-#
-# deploy/Dockerfile is an identical copy, for builds that name that path.
 
 # Node 20.19 or newer, with npm and tar.
 ARG BUILD_IMAGE=docker.io/library/node:24-bookworm-slim

@@ -110,9 +110,10 @@ it.each([
   ['amd64', 'x64'],
   ['arm64', 'arm64'],
 ])('the Dockerfile installs the %s executable under each command name', (architecture, suffix) => {
+  const dockerfile = readFileSync(join(repoRoot, 'Dockerfile'), 'utf8');
   // TARGETARCH must have no default, which BuildKit would use instead of the target platform.
-  expect(deploy('Dockerfile')).toMatch(/^ARG TARGETARCH$/m);
-  const [, script = ''] = /^RUN (case [^]*?[^\\])$/m.exec(deploy('Dockerfile')) ?? [];
+  expect(dockerfile).toMatch(/^ARG TARGETARCH$/m);
+  const [, script = ''] = /^RUN (case [^]*?[^\\])$/m.exec(dockerfile) ?? [];
   const cwd = join(temp.dir, architecture);
   // Create placeholders for the output of scripts/package/package.mjs.
   for (const dir of ['packages', 'dist']) mkdirSync(join(cwd, dir), { recursive: true });
@@ -129,10 +130,6 @@ it.each([
   expect(spawnSync('sh', ['-c', here], { cwd, env, encoding: 'utf8' })).toMatchObject({ status: 0, stderr: '' });
   for (const name of ['tsetcd', 'etcd', 'etcdctl', 'etcdutl'])
     expect(readFileSync(join(cwd, 'out/program/bin', name), 'utf8')).toBe(`packages/tsetcd-linux-${suffix}`);
-});
-
-it('the root Dockerfile is identical to deploy/Dockerfile', () => {
-  expect(deploy('Dockerfile')).toBe(readFileSync(join(repoRoot, 'Dockerfile'), 'utf8'));
 });
 
 it('npm run cluster starts three members and a proxy, and prints how to connect', async () => {
