@@ -43,7 +43,7 @@ export interface CallPeerInfo {
   readonly user?: CallerLogin | undefined;
 }
 
-/** Who made a long-running call. Unlike the call's token, this does not expire. */
+/** The user of a long-running call. Unlike the call's token, this does not expire. */
 export interface CallerLogin {
   readonly username: string;
   /** Identifies the password with which the user logged in. Undefined for the user of a client certificate. */

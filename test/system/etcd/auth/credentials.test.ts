@@ -27,6 +27,9 @@ const serverPair = ca.issue('server', { san: 'IP:127.0.0.1' });
 const userPairs = users.map((user) => ca.issue(user));
 writeFileSync(join(dir, 'jwt.key'), 'a secret of some length, shared by members');
 
+const usernameOf = (jwt: string | undefined): string | undefined =>
+  jwt && JSON.parse(Buffer.from(jwt.split('.')[1]!, 'base64url').toString()).username;
+
 /** Starts a member, and returns a connection for each user. */
 async function start(program: 'etcd' | 'tsetcd', kind: (typeof kinds)[number]): Promise<ServerUnderTest[]> {
   const [clientPort, tlsPort] = await freePorts(2);
@@ -78,8 +81,8 @@ it.skipIf(referenceProgram('etcd') === undefined).each(kinds)(
       answers.push(theirs!);
       // etcd accepts a JWT for some calls after its password has changed, and tsetcd does not. So drop such tokens.
       if (kind === 'JWT' && (rpc === 'UserChangePassword' || rpc === 'UserDelete'))
-        for (const connections of servers)
-          connections[users.indexOf((request as { name: string }).name)]?.tokens.splice(0);
+        for (const { tokens } of servers.flat())
+          if (usernameOf(tokens.at(-1)) === (request as { name: string }).name) tokens.length = 0;
     }
     async function login(name: string): Promise<void> {
       if (kind !== 'certificates') await compare(name, 'Authenticate', { name, password });
