@@ -11,20 +11,9 @@ put() { install -D -o tsetcd -g tsetcd -m 600 "$1" "$2.new"; mv "$2.new" "$2"; }
 describe() { "$program" server --config-file "$1" --check-config; }
 setting() { printf '%s\n' "$1" | sed -n "s/^  $2 = \(.*\)  ([^ ]*; default .*/\1/p"; }
 ask() { "$program" cluster init --dir=. --script-task "$@"; }
-# Versions before 0.3.1 lack that flag. With them, a file must be written as `cluster init` writes it.
-is_current() { [ -n "$(ask list 2>/dev/null)" ]; }
 # variable FILE NAME: prints NAME=VALUE if the environment file sets it.
-variable() {
-  if is_current; then ask variable "$1" "$2"; else tr -d "'\"\r" <"$1" | sed -n "/^ *$2=/p"; fi
-}
-forbid_bootstrap() {
-  if is_current; then
-    ask forbid-bootstrap "$1"
-    chown tsetcd:tsetcd "$1"
-  elif ! describe "$1" | grep -Eq '^  (join =|initial-cluster-state = existing) '; then
-    printf '\ninitial-cluster-state: existing\n' >>"$1"
-  fi
-}
+variable() { ask variable "$1" "$2"; }
+forbid_bootstrap() { ask forbid-bootstrap "$1"; chown tsetcd:tsetcd "$1"; }
 
 # These functions take a description.
 data_dir() (
@@ -214,7 +203,7 @@ start_member() {
     if [ -z "$is_running$was_active$is_alone" ]; then
       if [ -n "$bootstraps" ]; then has_data "$new" && return; else [ "$now" -lt $((started + 6)) ] || return 0; fi
     fi
-    if [ -z "$had_data$was_member" ] && is_queued && { [ -z "$bootstraps" ] || is_current; }; then
+    if [ -z "$had_data$was_member" ] && is_queued; then
       [ -z "$bootstraps" ] || forbid_bootstrap_later
       state=$queued
       return

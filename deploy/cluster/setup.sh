@@ -12,7 +12,7 @@ ask() { tsetcd cluster init --dir="${PWD%/*}/" --script-task "$@"; }
 # These variables would override the context, and may belong to another cluster.
 for variable in $(env | sed -n 's/^\(ETCDCTL_[A-Z_]*\)=.*/\1/p') TSETCD_CONTEXT; do unset "$variable"; done
 
-ask list >/dev/null 2>&1 || fail 'this script needs tsetcd 0.3.1 or later on this machine'
+ask list >/dev/null 2>&1 || fail 'this script needs tsetcd on this machine'
 add_members='' dry_run='' names='' skipped=''
 for option in "$@"; do [ "$option" != --add-members ] || add_members=yes; done
 for option in "$@"; do

@@ -29,7 +29,6 @@ const script = fileURLToPath(import.meta.url);
 const flags = flagsOf(script, {
   module: { type: 'string', multiple: true, default: [] },
   /** The former name of `--module`. */
-  room: { type: 'string', multiple: true, default: [] },
   count: { type: 'string', default: '10' },
   seed: { type: 'string', default: '1' },
   /** The index at which to resume an interrupted run of the same mutants. */
@@ -43,7 +42,7 @@ const flags = flagsOf(script, {
   waves: { type: 'string', default: 'near,wide,built' },
   list: { type: 'boolean', default: false },
 });
-const names = [...flags.module, ...flags.room];
+const names = flags.module;
 const unknown = names.find((name) => name !== 'all' && findModuleByName(name) === undefined);
 if (names.length === 0 || unknown !== undefined)
   misuse(

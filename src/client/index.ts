@@ -124,7 +124,6 @@ export type { MemberUrlProblem } from '../base/text/member-url.ts';
 export type { MemberState } from './health/cluster-health.ts';
 export type { MemberHealth } from './health/presence.ts';
 export type { ClusterHealth, HealthOptions } from './health/cluster-check.ts';
-export type { MemberPresence, Policy, Presence, Span } from './deprecated.ts';
 export { Barrier } from './recipes/barrier.ts';
 export { BarrierFullError, DoubleBarrier } from './recipes/double-barrier.ts';
 export { registerGrpcResolver, type GrpcModule } from './recipes/grpc-resolver.ts';

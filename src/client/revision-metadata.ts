@@ -2,7 +2,6 @@
 import { History, type WrittenRequest } from '../api/gen/tsetcdpb.ts';
 import { Code, RpcError } from '../api/status.ts';
 import type { CallLayer } from './layers/layer.ts';
-import type { MessageInit } from '../api/proto-io.ts';
 
 export interface RevisionTimeAndUser {
   /** When the change was made; undefined if only the user is known. */
@@ -31,24 +30,13 @@ export async function fetchRevisionTimesAndUsers(
   options: { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined },
 ): Promise<Map<number, RevisionTimeAndUser>> {
   const found = new Map<number, RevisionTimeAndUser>();
-  const ask = async (request: MessageInit<WrittenRequest>): Promise<Set<number>> => {
-    const { written } = await client.call(History.written, request, options);
-    for (const { revision, time, user } of written)
-      if (time > 0 || user !== '') found.set(revision, { time: time > 0 ? new Date(time * 1000) : undefined, user });
-    return new Set(written.map(({ revision }) => revision));
-  };
   try {
     for (let i = 0; i < revisions.length; i += revisionsMax) {
       const some = revisions.slice(i, i + revisionsMax);
-      if (typeof key !== 'function') {
-        await ask({ key, revisions: some });
-        continue;
-      }
-      const keys = some.map(key);
-      const answered = await ask({ key: keys[0], keys, revisions: some });
-      // Members before 0.5.0 answer for one key at a time.
-      const left = some.slice(1).filter((revision) => !answered.has(revision));
-      await Promise.all(left.map((revision) => ask({ key: key(revision), revisions: [revision] })));
+      const keys = typeof key === 'function' ? { key: key(some[0] ?? 0), keys: some.map(key) } : { key };
+      const { written } = await client.call(History.written, { ...keys, revisions: some }, options);
+      for (const { revision, time, user } of written)
+        if (time > 0 || user !== '') found.set(revision, { time: time > 0 ? new Date(time * 1000) : undefined, user });
     }
   } catch (error) {
     if (!(error instanceof RpcError) || error.code !== Code.Unimplemented) throw error;

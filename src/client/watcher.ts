@@ -130,11 +130,6 @@ export class Watcher implements AsyncIterable<WatchBatch> {
     return this.#paused;
   }
 
-  /** @deprecated Use `paused`. */
-  get resting(): boolean {
-    return this.#paused;
-  }
-
   /** Cancels the watch. */
   cancel(): void {
     checkArgumentCount(arguments, 0, 'watcher.cancel()');

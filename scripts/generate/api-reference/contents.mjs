@@ -103,7 +103,6 @@ const clientGroups = {
     'Code',
   ],
   'Low-level access': ['rpc', 'CallLayer', 'ClientOptions'],
-  'Deprecated names': ['Span', 'Policy', 'Presence', 'MemberPresence'],
 };
 
 export const contents = [

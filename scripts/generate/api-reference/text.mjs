@@ -58,9 +58,7 @@ export function typeText(type) {
 
 /** Paragraphs of a comment. A paragraph that is indented by two spaces is an example; tags become sentences. */
 export function markdown(comment) {
-  const [about, ...tags] = comment
-    .replace(/\s*@internal\b/, '')
-    .split(/(?:^|\s)@(?=(?:param|returns|throws|deprecated)\b)/);
+  const [about, ...tags] = comment.replace(/\s*@internal\b/, '').split(/(?:^|\s)@(?=(?:param|returns|throws)\b)/);
   const blocks = [];
   let last;
   for (const line of about.split('\n')) {
@@ -83,7 +81,6 @@ function tagSentence(tag) {
   const [, kind, rest] = /^(\w+)\s+([\s\S]*)/.exec(tag) ?? [];
   const line = (rest ?? '').replace(/\s+/g, ' ').trim();
   const words = {
-    deprecated: `**Deprecated.** ${line}`,
     throws: `Throws ${line}`,
     returns: `Returns ${line}`,
     param: line.replace(/^(\w+)\s+/, '`$1`: '),

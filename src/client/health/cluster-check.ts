@@ -76,14 +76,10 @@ export interface ClusterHealth {
    * already lost.
    */
   readonly faultTolerance: number;
-  /** @deprecated Use `faultTolerance`. */
-  readonly spare: number;
   /**
    * The given endpoints whose response does not come from a member of this cluster, or does not identify the member.
    */
   readonly unknownEndpoints: readonly Pick<MemberHealth, 'endpoint' | 'why' | 'status'>[];
-  /** @deprecated Use `unknownEndpoints`. */
-  readonly strangers: ClusterHealth['unknownEndpoints'];
 }
 
 /**
@@ -191,8 +187,6 @@ export function computeClusterHealth(
     leader: newest[0]?.leader ?? 0n,
     faultTolerance: tolerance,
     unknownEndpoints,
-    spare: tolerance,
-    strangers: unknownEndpoints,
   };
 }
 

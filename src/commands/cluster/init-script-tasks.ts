@@ -20,22 +20,12 @@ export async function runScriptTask(inv: CommandInvocation, task: string, dir: s
   try {
     switch (task) {
       case 'list':
-        return writeStdout(
-          'endpoints record-members forbid-bootstrap variable add-members add-named-members plan-members\n',
-        );
+        return writeStdout('endpoints record-members forbid-bootstrap variable add-named-members plan-members\n');
       // The arguments of these two tasks name the members to leave out.
       case 'endpoints':
         return writeStdout(`${directory.readEndpoints(dir, inv.args)}\n`);
       case 'record-members':
         return printWarnings(directory.recordMembers(dir, inv.args));
-      // For the script of 0.8.0, which would then wait in vain for a member that was not added.
-      case 'add-members':
-        if ((await addMembers(inv, directory.readDirectoryMembers(dir))).length === 0) return;
-        throw new OperationError(
-          'failed',
-          `this setup.sh cannot leave a directory out. Update it, and run it again: tsetcd cluster init --update-scripts --dir=${quoteShellWord(dir)}`,
-          { reason: 'scriptOutdated' },
-        );
       // Prints the members that have a directory, but are not in the cluster.
       case 'add-named-members':
         return printLines(await addMembers(inv, directory.readDirectoryMembers(dir)));
@@ -55,7 +45,10 @@ export async function runScriptTask(inv: CommandInvocation, task: string, dir: s
         return writeStdout(variables.has(name) ? `${name}=${variables.get(name)}\n` : '');
       }
       default:
-        throw badArgsError('--script-task is meant for the scripts that cluster init writes');
+        throw badArgsError(
+          `--script-task is meant for the scripts that cluster init writes; update them with: tsetcd cluster init --update-scripts --dir=${quoteShellWord(dir)}`,
+          'scriptOutdated',
+        );
     }
   } catch (error) {
     throw directory.toOperationError(error);

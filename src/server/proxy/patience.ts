@@ -52,7 +52,7 @@ export function decideCallPatience(
     return { unsentMs, refusal: noConnectionStatus, sentMs: isWrite ? Infinity : longWaitMs };
   }
   if (metadata.has(failoverHeader)) return { unsentMs: refusalMsMin, refusal: noConnectionStatus, sentMs: longWaitMs };
-  // Earlier releases of our library move on after this refusal, but other clients fail.
+  // A client that requires a leader expects this refusal.
   if (requiresLeader(metadata)) return { unsentMs: leaderWaitMs, refusal: errors.noLeader, sentMs: longWaitMs };
   return { unsentMs: remainingMs === undefined ? longWaitMs : Infinity, refusal: noConnectionStatus, sentMs: Infinity };
 }

@@ -23,7 +23,7 @@ interface Seen {
   readonly members: readonly string[];
 }
 async function seen(endpoints: readonly string[], more: object = {}): Promise<Seen> {
-  const { members, spare } = await clusterHealth({ endpoints, ...more });
+  const { members, faultTolerance: spare } = await clusterHealth({ endpoints, ...more });
   return { spare, members: members.map((m) => `${m.name} ${m.presence}`).sort() };
 }
 

@@ -140,7 +140,7 @@ it('npm run cluster starts three members and a proxy, and prints how to connect'
   const args = [
     join(repoRoot, 'scripts/run.mjs'),
     'cluster',
-    '--base',
+    '--port',
     String(base),
     '--dir',
     join(temp.dir, 'cluster'),

@@ -257,10 +257,7 @@ upgrade() {
   done
   install_backup_job
   check
-  step "a rollback of one member, and its upgrade by a restart, after $SECONDS s"
-  install_release "${machine[$NAME]}" old
-  typed scp
-  install_release "${machine[$NAME]}" new
+  step "an upgrade by a restart, after $SECONDS s"
   typed systemctl
 }
 

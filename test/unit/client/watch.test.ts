@@ -703,14 +703,14 @@ describe('a watch with a slow consumer', () => {
       confirm(0);
       confirm(1);
       for (let i = 0; i < 7; i++) heavy(0, 50 + i, { [part]: mebibytes(8) });
-      expect(slow.resting).toBe(false);
+      expect(slow.paused).toBe(false);
       heavy(0, 57, { [part]: mebibytes(8) });
-      expect([slow.resting, slow.id, requests().at(-1)]).toEqual([true, -1, { watchId: 0 }]);
+      expect([slow.paused, slow.id, requests().at(-1)]).toEqual([true, -1, { watchId: 0 }]);
       const loop = slow[Symbol.asyncIterator]();
       for (let i = 0; i < 4; i++) expect((await loop.next()).done).toBe(false);
-      expect(slow.resting).toBe(true);
+      expect(slow.paused).toBe(true);
       await loop.next();
-      expect([slow.resting, script.last.sent.at(-1)?.createRequest?.startRevision]).toEqual([false, 58]);
+      expect([slow.paused, script.last.sent.at(-1)?.createRequest?.startRevision]).toEqual([false, 58]);
       expect(other.ends).toEqual([]);
     },
   );

@@ -9,6 +9,3 @@ data:
   replicas: {{ int .Values.replicas | quote }}
   bootstrap: {{ toString .Values.bootstrap | quote }}
   maintenance: {{ .Values.maintenance | default false | quote }}
-  # Version 0.1.0 of the chart and its pods need these two, for example during an upgrade.
-  initial-cluster: ""
-  peer-url: {{ printf "%s://POD.%s:2380" (include "tsetcd.scheme" .) (include "tsetcd.peerDomain" .) | quote }}

@@ -315,8 +315,8 @@ const healthBetween = (
 it.each([1, 0] as const)(
   "a connected member that sends the leader nothing counts as inactive (leader's active_peers: %i)",
   (active) => {
-    const { members, spare } = healthBetween(withBytes(100, 100, active), withBytes(900, 100, active));
-    expect(spare).toBe(0);
+    const { members, faultTolerance } = healthBetween(withBytes(100, 100, active), withBytes(900, 100, active));
+    expect(faultTolerance).toBe(0);
     expect(members[2]).toMatchObject({ presence: 'unknown', takesPart: false, mayLive: true });
     expect(members.map((m) => m.apartFrom)).toEqual([undefined, undefined, undefined]);
   },
@@ -328,7 +328,7 @@ it.each([
   ['the leader does not answer the second probe', withBytes(900, 100).slice(1)],
 ])('a member that only its peers can reach counts towards quorum when %s', (_, later) => {
   expect(healthBetween(withBytes(100, 100), later)).toMatchObject({
-    spare: 1,
+    faultTolerance: 1,
     members: [{}, {}, { presence: 'unreachable' }],
   });
 });
