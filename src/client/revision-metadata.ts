@@ -1,5 +1,5 @@
 /** When a key was changed and by which user. tsetcd records this; etcd does not. */
-import { History, type WrittenRequest } from '../api/gen/tsetcdpb.ts';
+import { History } from '../api/gen/tsetcdpb.ts';
 import { Code, RpcError } from '../api/status.ts';
 import type { CallLayer } from './layers/layer.ts';
 
