@@ -80,7 +80,7 @@ export const listTypedWords = (line: string): string[] => matchWords(line, 'shel
 export function findJoinedWords(line: string): number[] {
   const found = matchWords(line, 'shell');
   const joined: number[] = [];
-  /** Those inside the open quote. They count only if it is closed, since `it's` is a word here. */
+  /** The words inside the open quote. They count only if it is closed, since `it's` is a word here. */
   let quoted: number[] = [];
   let openQuote = '';
   let at = 0;
