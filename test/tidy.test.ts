@@ -130,8 +130,8 @@ const allowed: Partial<Record<Module, readonly Module[]>> = {
     'server/mvcc',
   ],
   console: ['base', 'api', 'wire', 'client', 'decode', 'bulk'],
-  // Browser code needs only the console server's protocol and the text formatting.
-  'console/page': ['console', 'decode'],
+  // Browser code needs only the console server's protocol, the text formatting and the prefix rule.
+  'console/page': ['base', 'console', 'decode'],
   host: ['base', 'host/platform'],
   'host/platform': ['base'],
   'server/config': ['base'],

@@ -6,6 +6,11 @@ import { invalidInputError } from './formats/input-text.ts';
 import type { KeyValueFile } from './formats/key-value-file.ts';
 import type { FileKeyValue, PositionedKeyValue } from './formats/records.ts';
 import { readReportingAll, type InputErrors } from './formats/input-errors.ts';
+import { isSparedForLease, type LeasedKeyOptions } from './leased-key.ts';
+import { isLockKey, type LockNote, skipsLockKey } from './lock-key.ts';
+import { isSkippedMirrorKey } from './mirror-keys.ts';
+import { type KeyConflict, planWrite, type ReversibleChange } from './planned-change.ts';
+import type { BatchedKeyReader } from './txn-splitter.ts';
 
 /** Keys that are read at a time while the changes are planned. */
 const lookupBatchKeys = 100;
@@ -14,23 +19,75 @@ const lookupBatchBytes = 768 * 1024;
 /** Maximum number of keys of an unsorted file that are remembered to find duplicates; well below the limit of a Set. */
 const rememberedKeys = 10_000_000;
 
-export type ImportAction = 'create' | 'change' | 'unchanged' | 'conflict';
-
-export function chooseImportAction(entry: FileKeyValue, now: KeyValue | undefined, overwrite: boolean): ImportAction {
-  if (now === undefined) return 'create';
-  // If the existing key has a lease but the file's does not, rewrite it even with an equal value, or it would
-  // eventually expire.
-  const expires = overwrite && removesLease(now, entry.lease);
-  if (equalBytes(now.value, entry.value) && !expires) return 'unchanged';
-  return overwrite ? 'change' : 'conflict';
+export interface ImportOptions extends LeasedKeyOptions {
+  /** Converts a key of the file to its name in the cluster. @throws OperationError */
+  readonly rename: (key: Uint8Array) => Uint8Array;
+  /** The prefix of all keys in the cluster, if it is known. */
+  readonly prefix: Uint8Array | undefined;
+  readonly overwrite: boolean;
+  /** For keys that have a lease in the file. With `new`, the writer must replace that lease. */
+  readonly leases: 'new' | 'none' | 'skip';
+  /** Never overwrites a key that may be an election's, even with `includeLeased`. */
+  readonly sparesElections?: boolean;
 }
 
-/** Whether writing a key with `lease` makes a key that would have expired permanent. */
-export const removesLease = (now: KeyValue | undefined, lease: bigint): boolean =>
-  now !== undefined && now.lease !== 0n && lease === 0n;
+/** What happens to one entry of the file. Its key is that in the cluster. */
+export type ImportStep = { readonly entry: FileKeyValue } & (
+  | { readonly action: 'unchanged' | 'skipMirrorKey' | 'skipLease' | 'skipLock' }
+  | { readonly action: 'conflict'; readonly conflict: KeyConflict }
+  | { readonly action: 'create' | 'change'; readonly change: ReversibleChange }
+);
 
-/** @param onProgress  called with the number of bytes that were read */
-export async function* readImportBatches(
+export interface ImportListeners {
+  readonly onNote: (note: LockNote) => void;
+  /** Called with the number of bytes that were read. */
+  readonly onProgress?: (bytes: number) => void;
+}
+
+/** Yields a step for each key of the file, in batches. @throws OperationError with all errors of the file */
+export async function* planImport(
+  file: KeyValueFile,
+  reader: BatchedKeyReader,
+  options: ImportOptions,
+  { onNote, onProgress }: ImportListeners,
+): AsyncGenerator<ImportStep[], void> {
+  for await (const batch of readImportBatches(file, onProgress)) {
+    const steps: ImportStep[] = [];
+    const wanted: FileKeyValue[] = [];
+    for (const inFile of batch) {
+      const entry = { ...inFile, key: options.rename(inFile.key) };
+      if (options.leases === 'skip' && entry.lease !== 0n) steps.push({ entry, action: 'skipLease' });
+      else if (isSkippedMirrorKey(entry.key, options.prefix)) steps.push({ entry, action: 'skipMirrorKey' });
+      else wanted.push(entry);
+    }
+    const found = await reader.find(wanted.map(({ key }) => key));
+    yield [...steps, ...wanted.map((entry, i) => decideImport(entry, found[i], options, onNote))];
+  }
+}
+
+function decideImport(
+  entry: FileKeyValue,
+  now: KeyValue | undefined,
+  options: ImportOptions,
+  onNote: ImportListeners['onNote'],
+): ImportStep {
+  const { key, value } = entry;
+  const { overwrite, leases, sparesElections = false } = options;
+  // If the existing key has a lease but the file's does not, an equal value is not enough: it would eventually expire.
+  const expires = overwrite && now?.lease !== 0n && entry.lease === 0n;
+  if (now !== undefined && equalBytes(now.value, value) && !expires) return { entry, action: 'unchanged' };
+  if (sparesElections && now !== undefined && isLockKey(now)) {
+    onNote('lock');
+    return { entry, action: 'skipLock' };
+  }
+  const [exists, leased] = [now !== undefined && !overwrite, isSparedForLease(now, options)];
+  if (!leased && skipsLockKey([entry, now], onNote)) return { entry, action: 'skipLock' };
+  if (exists || leased) return { entry, action: 'conflict', conflict: { sign: '!', key, exists, leased } };
+  const change = planWrite(key, now, { value, lease: leases === 'new' ? entry.lease : 0n });
+  return { entry, action: now === undefined ? 'create' : 'change', change };
+}
+
+async function* readImportBatches(
   file: KeyValueFile,
   onProgress?: (bytes: number) => void,
 ): AsyncGenerator<FileKeyValue[], void> {

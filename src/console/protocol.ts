@@ -327,15 +327,18 @@ export interface DisplayedKeyRevision {
   readonly revision: number;
 }
 
-export interface CopyMoveBatch {
+interface LeasedKeysChoice {
+  /** Also changes keys that have a lease, which are otherwise left alone. */
+  readonly includeLeased?: boolean | undefined;
+}
+
+export interface CopyMoveBatch extends LeasedKeysChoice {
   readonly what: 'copy' | 'move';
   /** The source prefix, or a single source key if `one` is set. */
   readonly from: JsonBytes;
   readonly to: JsonBytes;
   readonly one: boolean;
   readonly overwrite: boolean;
-  /** The user has confirmed the note `takesLease`. */
-  readonly shareLease?: boolean | undefined;
 }
 
 export interface DeleteBatch {
@@ -346,13 +349,13 @@ export interface DeleteBatch {
 }
 
 /** Restores the keys with a prefix to their state at revision `to`. */
-export interface RollbackBatch {
+export interface RollbackBatch extends LeasedKeysChoice {
   readonly what: 'rollback';
   readonly prefix: JsonBytes;
   readonly to: number;
 }
 
-export interface ImportBatch {
+export interface ImportBatch extends LeasedKeysChoice {
   readonly what: 'import';
   readonly name: string;
   /** The file content. In a job summary, it is replaced by its digest. */
@@ -392,9 +395,6 @@ export type PlanNote =
   | 'leased'
   | 'exists'
   | 'hasLease'
-  | 'losesLease'
-  | 'takesLease'
-  | 'mayTakeLease'
   | 'storedAsEnv';
 
 export interface KeyDiff {
@@ -417,9 +417,13 @@ export interface BatchPlan {
   readonly total: number;
   /** The first few keys that will be written or deleted; for a move, their new names. */
   readonly keys: readonly JsonBytes[];
-  /** The number of target keys that already exist with a different value. While there are any, nothing is written. */
+  /** The number of keys that exist with a different value, or have a lease. While there are any, nothing is written. */
   readonly conflicts: number;
   readonly inTheWay: readonly JsonBytes[];
+  /** The number of conflicts that need `includeLeased`; absent if there are none. */
+  readonly leasedConflicts?: number | undefined;
+  /** The first few keys with the note `leased`; absent if there are none. */
+  readonly leasedKeys?: readonly JsonBytes[] | undefined;
   /** The number of keys for each note. */
   readonly notes: Readonly<Partial<Record<PlanNote, number>>>;
   /** Likely mistakes, such as a prefix without its final slash. */

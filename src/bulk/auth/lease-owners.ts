@@ -5,7 +5,7 @@
 import { type Permission, Permission_Type } from '../../api/gen/authpb.ts';
 import { Auth, Lease } from '../../api/gen/methods.ts';
 import { Code, RpcError } from '../../api/status.ts';
-import { compareBytes, emptyBytes, equalBytes, isUnboundedRangeEnd } from '../../base/bytes.ts';
+import { compareBytes, equalBytes, isUnboundedRangeEnd } from '../../base/bytes.ts';
 import { mapWithConcurrency } from '../map-concurrently.ts';
 import type { RpcCaller } from '../txn-splitter.ts';
 
@@ -34,26 +34,24 @@ function covers({ key: start, rangeEnd }: Permission, key: Uint8Array): boolean 
   return compareBytes(start, key) <= 0 && (isUnboundedRangeEnd(rangeEnd) || compareBytes(key, rangeEnd) < 0);
 }
 
+const mayWrite = ({ writable }: LimitedUser, key: Uint8Array): boolean =>
+  writable.some((permission) => covers(permission, key));
+
 /** Reads the roles and each lease at most once, so use one instance for one operation. */
 export class LeaseOwnerCheck {
   readonly #caller: RpcCaller;
-  readonly #namespace: Uint8Array;
   #facts: Promise<AuthFacts | undefined> | undefined;
   readonly #renewers = new Map<bigint, readonly LimitedUser[] | undefined>();
 
-  /** @param namespace  the prefix that `caller` adds to keys, but not to permissions */
-  constructor(caller: RpcCaller, namespace: Uint8Array = emptyBytes) {
+  constructor(caller: RpcCaller) {
     this.#caller = caller;
-    this.#namespace = namespace;
   }
 
-  /** @param present  a key that is known to have the lease; it often makes reading the others unnecessary */
-  async assess(lease: bigint, key: Uint8Array, present?: Uint8Array): Promise<LeaseRisk> {
+  async assess(lease: bigint, key: Uint8Array): Promise<LeaseRisk> {
     if (lease === 0n) return { kind: 'none' };
     const facts = await (this.#facts ??= readAuthFacts(this.#caller).catch(() => undefined));
     if (facts === undefined) return { kind: 'unknown' };
-    const isExcluded = (user: LimitedUser): boolean =>
-      (present === undefined || this.#mayWrite(user, present)) && !this.#mayWrite(user, key);
+    const isExcluded = (user: LimitedUser): boolean => !mayWrite(user, key);
     if (!facts.users.some(isExcluded)) return { kind: 'none' };
     if (!this.#renewers.has(lease)) this.#renewers.set(lease, await this.#findRenewers(lease, facts.users));
     const users = this.#renewers.get(lease)?.filter(isExcluded);
@@ -62,17 +60,12 @@ export class LeaseOwnerCheck {
     return { kind: 'locked-out', users: users.map(({ name }) => name) };
   }
 
-  #mayWrite({ writable }: LimitedUser, key: Uint8Array): boolean {
-    const stored = this.#namespace.length === 0 ? key : Buffer.concat([this.#namespace, key]);
-    return writable.some((permission) => covers(permission, stored));
-  }
-
   /** Returns undefined if the lease cannot be read, or has no key that would hint at its owner. */
   async #findRenewers(ID: bigint, users: readonly LimitedUser[]): Promise<readonly LimitedUser[] | undefined> {
     const found = await this.#caller.call(Lease.leaseTimeToLive, { ID, keys: true }).catch(() => undefined);
     if (found !== undefined && found.TTL < 0) return [];
     if (found === undefined || found.keys.length === 0) return undefined;
-    return users.filter((user) => found.keys.every((key) => this.#mayWrite(user, key)));
+    return users.filter((user) => found.keys.every((key) => mayWrite(user, key)));
   }
 }
 

@@ -91,13 +91,14 @@ export class DeletionOperations {
   }
 }
 
-function addBatch(earlier: DeletionRun | undefined, { revision, keys, prefix, isMove }: Batch): DeletionRun {
+function addBatch(earlier: DeletionRun | undefined, { revision, keys, prefix, isMove, counts }: Batch): DeletionRun {
   return {
     from: earlier?.from ?? revision,
     to: revision,
     keys: (earlier?.keys ?? 0) + keys,
     prefix: earlier === undefined ? prefix : findCommonPrefix(earlier.prefix, prefix),
     isMove: isMove === undefined ? earlier?.isMove === true : isMove && earlier?.isMove !== false,
+    hasLeases: earlier?.hasLeases ?? counts.hasLeases,
   };
 }
 

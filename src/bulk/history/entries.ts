@@ -25,6 +25,8 @@ export interface RevisionSummary {
 export interface RevisionCounts {
   puts: number;
   deletions: number;
+  /** Set if a put has a lease, so that an undo must include leased keys. */
+  hasLeases?: true;
 }
 
 /** One change or, with `summary`, all changes of a revision, represented by the first. */
@@ -100,6 +102,7 @@ export class WriteTracker {
       this.#lastWrite.revision = Math.max(this.#lastWrite.revision, this.#written.get(bytesToLatin1(kv.key)) ?? 0);
     } else if (!isLockKey(kv)) {
       this.#current.hasPut = true;
+      if (kv.lease !== 0n) this.#counts.hasLeases = true;
       this.#written.set(bytesToLatin1(kv.key), kv.modRevision);
     }
     return { ...change, lastWrite: this.#lastWrite, counts: this.#counts };
@@ -115,6 +118,8 @@ export interface DeletionRun {
   readonly prefix: Uint8Array;
   /** Whether each summarized revision creates as many keys as it deletes. `prefix` then covers both. */
   readonly isMove: boolean;
+  /** Set by `DeletionOperations` if one of its revisions also wrote a key with a lease. */
+  readonly hasLeases?: true | undefined;
 }
 
 /** Finds the run that deleted the most keys, or the latest of equal ones. Released locks do not count. */

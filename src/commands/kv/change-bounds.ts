@@ -1,8 +1,14 @@
-/** `--max-deletes`, the safeguard of commands that delete many keys. */
+/** The flags that bound what a command may do to many keys. */
 import { pluralizeCount } from '../../base/text/plural.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import type { FlagsOf, FlagSpec } from '../cli/spec.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
+
+export const includeLeasedFlag = {
+  name: 'include-leased',
+  type: 'bool',
+  usage: 'do not leave keys that have a lease alone, although a running program may own them',
+} as const satisfies FlagSpec;
 
 export const maxDeletesFlag = {
   name: 'max-deletes',

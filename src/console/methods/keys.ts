@@ -79,7 +79,7 @@ export async function handleSetExpiry(request: ConsoleRequest<'setExpiry'>): Pro
 }
 
 /** @throws BadRequest if the owner of a lease could no longer renew it */
-export function refuseLockOut(risk: LeaseRisk): void {
+function refuseLockOut(risk: LeaseRisk): void {
   if (risk.kind === 'locked-out')
     throw new BadRequest(
       `the key was not attached to the lease: without write permission for it, ${describeLockOut(risk.users)}`,

@@ -2,6 +2,7 @@
  * Keeps the newest changes that the feed has sent. It also collects them while other views are
  * open, so that the list is complete when the user returns.
  */
+import { parsePrefix } from '../../base/text/prefix.ts';
 import type { FeedKeyChange, FeedMessage, FeedFocus } from '../protocol.ts';
 import { jsonPrefixRange, toDisplayString } from './bytes.ts';
 import type { ChangeFeedClient } from './feed.ts';
@@ -37,11 +38,14 @@ export interface ChangeFilter {
   readonly part: string;
 }
 
+const readPrefix = ({ prefix }: ChangeFilter): string => parsePrefix(prefix || '*', { allowsOpenEnd: true });
+
 /**
  * Converts the filter to a `FeedFocus`, so that the server can apply it. Filtering in the page could miss matches,
  * since the server sees every change but sends only some of them.
  */
-export function filterToFeedFocus({ prefix, part }: ChangeFilter): FeedFocus | undefined {
+export function filterToFeedFocus(filter: ChangeFilter): FeedFocus | undefined {
+  const [prefix, part] = [readPrefix(filter), filter.part];
   if (prefix === '' && part === '') return undefined;
   return { range: prefix === '' ? { start: '' } : jsonPrefixRange(prefix), text: part };
 }
@@ -49,7 +53,8 @@ export function filterToFeedFocus({ prefix, part }: ChangeFilter): FeedFocus | u
 /**
  * Whether a change matches the filter. Used in the page for changes that the server did not select with this filter.
  */
-function matches({ key, preview }: FeedKeyChange, { prefix, part }: ChangeFilter): boolean {
+function matches({ key, preview }: FeedKeyChange, filter: ChangeFilter): boolean {
+  const [prefix, part] = [readPrefix(filter), filter.part];
   const name = toDisplayString(key);
   return name.startsWith(prefix) && (part === '' || name.includes(part) || toDisplayString(preview).includes(part));
 }

@@ -45,12 +45,13 @@ it('addLeases names no unwanted key in a request, since the member would read it
   expect([...unwanted].filter(isNamed).length).toBe(0);
 });
 
-it.each(['apply -f - --prune a/', 'rename a/ b/'])('`%s` removes leased keys, with one warning', async (line) => {
+it('a prune finds the leased keys among many, and lists the first', async () => {
   await Promise.all(
     Array.from({ length: 1200 }, (_, i) => cli.member.client.put(`a/k${i}`, '', i % 3 === 0 ? { lease } : {})),
   );
-  expect((await cli.run(line.split(' '), { stdin })).stderr).toMatch(/^Warning: 400 keys .*lease.*\n$/);
-  expect(await cli.pairs('a/k0')).toEqual({});
+  const { stderr } = await cli.run('apply -f - --prune a/'.split(' '), { stdin });
+  expect(stderr).toMatch(/^Warning: 400 keys .*lease.*\n( {2}a\/k\d+\n){20} {2}… and 380 more\n$/);
+  expect(Object.keys(await cli.pairs('a/')).filter((key) => /^a\/k\d+$/.test(key))).toHaveLength(400);
 });
 
 it.each(['apply -f - --prune a/', 'apply -f - --prune a/ --dry-run', 'locks', 'locks a/'])(

@@ -1,6 +1,5 @@
 // Tests that no route keeps a team from renewing its lease, by attaching a key that the team may not write.
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { Lease } from '../../../src/api/gen/methods.ts';
 import { Client } from '../../../src/client/client.ts';
 import { NetworkClusterAccess } from '../../../src/console/network-access.ts';
 import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
@@ -43,53 +42,20 @@ afterAll(async () => {
 });
 
 describe('copy and rename', () => {
-  it('copy grants one new lease with the remaining TTL, but not in a dry run', async () => {
-    const before = await root.leases();
-    expect((await run('copy shop/ saved/ --dry-run')).stderr).toMatch(/nobody renews.*--share-lease.*"shop"/);
-    expect(await root.leases()).toEqual(before);
-    expect(await run('copy shop/ saved/')).toMatchObject({ code: 0, stdout: 'created 3\n' });
-    const ID = await leaseOf('saved/a/1');
-    expect(ID).not.toBe(lease);
-    const { grantedTTL, keys } = await root.call(Lease.leaseTimeToLive, { ID, keys: true });
-    expect(keys).toHaveLength(2);
-    expect(grantedTTL).toBeGreaterThan(300);
-    expect(grantedTTL).toBeLessThanOrEqual(600);
+  it.each(['copy', 'rename'])('%s leaves the lease to its owner', async (name) => {
+    await run(`${name} shop/ saved/`);
+    expect(await leaseOf('saved/a/1')).toBeUndefined();
     expect(await renew()).toBe(0);
-    expect(await run('copy shop/ saved/')).toMatchObject({ code: 0, stdout: 'nothing to do\n' });
   });
 
-  it('rename reports a conflict, and moves nothing', async () => {
-    expect(await run('rename shop/ saved/')).toMatchObject({
-      code: 1,
-      stderr: expect.stringMatching(/shop\/a\/1.*--share-lease/s),
-    });
-    expect((await root.get('shop/', { prefix: true })).count).toBe(3);
-  });
-
-  it.each(['copy', 'rename'])('%s --share-lease keeps the lease, which its owner then cannot renew', async (name) => {
-    expect(await run(`${name} shop/ saved/ --share-lease`)).toMatchObject({ code: 0 });
-    expect(await leaseOf('saved/a/1')).toBe(lease);
-    expect(await renew()).not.toBe(0);
-  });
-
-  it.each(['copy shop/a/ shop/b/', 'copy a/ b/ --namespace=shop/'])('%s keeps the lease silently', async (line) => {
-    expect(await run(line)).toMatchObject({ code: 0, stderr: '' });
-    expect(await leaseOf('shop/b/1')).toBe(lease);
-  });
-
-  it('copy keeps a lease that only root could renew', async () => {
-    await root.put('other', '', { lease });
-    expect(await run('copy shop/ saved/')).toMatchObject({ code: 0, stderr: '' });
-    expect(await leaseOf('saved/a/1')).toBe(lease);
-  });
-
-  it('copy keeps the lease, and warns, if the roles cannot be read', async () => {
-    expect(await run('copy shop/a/ shop/b/', 'shop')).toMatchObject({
-      code: 0,
-      stderr: expect.stringContaining('could not be checked'),
-    });
-    expect(await leaseOf('shop/b/1')).toBe(lease);
-  });
+  it.each(['copy', 'rename'])(
+    '%s --include-leased keeps the lease, which its owner then cannot renew',
+    async (name) => {
+      expect(await run(`${name} shop/ saved/ --include-leased`)).toMatchObject({ code: 0 });
+      expect(await leaseOf('saved/a/1')).toBe(lease);
+      expect(await renew()).not.toBe(0);
+    },
+  );
 });
 
 describe('the console', () => {
@@ -110,13 +76,20 @@ describe('the console', () => {
     expect(await attach('banner', true)).toMatchObject({ saved: true });
   });
 
-  it.each(['copy', 'move'])('%s shares the lease only after a confirmation', async (what) => {
+  it('attaches a key without a question if only root could renew the lease', async () => {
+    await root.put('other', '', { lease });
+    const params = { key: 'banner', value: 'on', expected: 0, lease: lease.toString(16) };
+    expect(JSON.parse(await post('save', params))).toMatchObject({ saved: true });
+  });
+
+  it.each(['copy', 'move'])('%s shares the lease only if leased keys are included', async (what) => {
     const batch = { what, from: 'shop/', to: 'saved/', one: false, overwrite: false };
-    const { revision, notes } = JSON.parse(await post('plan', batch));
-    expect(notes).toMatchObject({ takesLease: 2 });
-    expect(await post('carryOut', { batch, revision })).toContain('takes-lease');
+    const { revision, ...plan } = JSON.parse(await post('plan', batch));
+    const leased = ['shop/a/1', 'shop/a/2'];
+    expect(plan).toMatchObject(what === 'copy' ? { leasedKeys: leased } : { leasedConflicts: 2, inTheWay: leased });
+    await post('carryOut', { batch, revision });
     expect(await renew()).toBe(0);
-    await post('carryOut', { batch: { ...batch, shareLease: true }, revision });
+    await post('carryOut', { batch: { ...batch, includeLeased: true }, revision });
     expect(await leaseOf('saved/a/1')).toBe(lease);
   });
 });

@@ -51,9 +51,17 @@ async function runBatch(batch: KeyBatchOperation): Promise<string> {
   return JSON.stringify([notes, warnings]);
 }
 const transfer = (what: 'copy' | 'move', from: string, to: string): Promise<string> =>
-  runBatch({ what, from, to, one: false, overwrite: true });
+  runBatch({ what, from, to, one: false, overwrite: true, includeLeased: true });
 const importInConsole = (content: string, prefix: string, name = 'keys.json'): Promise<string> =>
-  runBatch({ what: 'import', name, content, prefix, overwrite: true, flatten: name.endsWith('.yaml') });
+  runBatch({
+    what: 'import',
+    name,
+    content,
+    prefix,
+    overwrite: true,
+    includeLeased: true,
+    flatten: name.endsWith('.yaml'),
+  });
 async function mirror(): Promise<string> {
   const running = cli.start(['make-mirror', endpoint, '--prefix=a/', '--dest-prefix=b/']);
   await until('the last key to be mirrored', async () => 'b/z' in (await cli.pairs('b/')));
@@ -68,8 +76,8 @@ describe('a key that is named after its lease', () => {
     return cli.put({ 'a/z': '1' });
   };
   const copying: Record<string, Route> = {
-    copy: () => command('copy a/ b/'),
-    rename: () => command('rename a/ b/'),
+    copy: () => command('copy a/ b/ --include-leased'),
+    rename: () => command('rename a/ b/ --include-leased'),
     import: async () => command('import --to=b/', { stdin: await command('export a/') }),
     'import without leases': async () => command('import --to=b/ --leases=none', { stdin: await command('export a/') }),
     'make-mirror': mirror,
@@ -206,26 +214,33 @@ describe.each<{ what: string; content: string; name?: string; stored?: Record<st
   });
 });
 
-byBothRoutes(
-  'warns that an import removes a lease',
+describe.each<{ line: string; batch: KeyBatchOperation }>([
   {
-    command: () => command('import --overwrite --dry-run', { stdin: '{"k":"2"}' }),
-    console: () => importInConsole('{"k":"2"}', ''),
+    line: 'import --overwrite',
+    batch: { what: 'import', name: 'a.json', content: '{"a/k":"2"}', prefix: '', overwrite: true },
   },
-  async (route) => {
-    await cli.member.client.put('k', '1', { lease });
-    expect(await route()).toMatch(/1 key to be overwritten without a lease|"losesLease":1/);
-  },
-);
-
-byBothRoutes(
-  'warns that a rename removes a leased key',
-  { command: () => command('rename a/ b/'), console: () => transfer('move', 'a/', 'b/') },
-  async (route) => {
+  { line: 'rename a/ b/', batch: { what: 'move', from: 'a/', to: 'b/', one: false, overwrite: true } },
+  { line: 'rollback a/ --to=1', batch: { what: 'rollback', prefix: 'a/', to: 1 } },
+])('$batch.what', ({ line, batch }) => {
+  const routes = {
+    command: (includeLeased: boolean) => command(`${line} --include-leased=${includeLeased}`, { stdin: '{"a/k":"2"}' }),
+    console: (includeLeased: boolean) => runBatch({ ...batch, includeLeased }),
+  };
+  it.each(Object.entries(routes))('in the %s changes a leased key only on request', async (_, route) => {
     await cli.member.client.put('a/k', '1', { lease });
-    expect(await route()).toMatch(/despite an active lease|"leased":1/);
-  },
-);
+    await route(false);
+    expect(await cli.member.client.getOne('a/k')).toMatchObject({ lease, version: 1 });
+    await route(true);
+    expect(await cli.pairs('a/')).not.toEqual({ 'a/k': '1' });
+  });
+});
+
+it("the console's Import never overwrites a candidate in an election", async () => {
+  const key = `vote/${lease.toString(16)}`;
+  await cli.member.client.put(key, 'host-1', { lease });
+  expect(await importInConsole(JSON.stringify({ [key]: 'x' }), '')).toContain('"lock":1');
+  expect(await cli.member.client.getOne(key)).toMatchObject({ lease, version: 1 });
+});
 
 byBothRoutes(
   'warns of a value that is too large to copy',

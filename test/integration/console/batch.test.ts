@@ -116,8 +116,9 @@ describe('a batch copy or move', () => {
     const { ID } = await consoleClient.member.client.grantLease(60);
     await put({ 'a/x': '1', 'a/y/z': '2' });
     await consoleClient.member.client.put('a/leased', '3', { lease: ID });
-    const { revision } = await plan({ what: 'copy', ...folders });
-    expect(await carryOut({ what: 'copy', ...folders }, revision)).toMatchObject({ done: 3, lost: 0 });
+    const batch = { what: 'copy', ...folders, includeLeased: true } as const;
+    const { revision } = await plan(batch);
+    expect(await carryOut(batch, revision)).toMatchObject({ done: 3, lost: 0 });
     expect(await all()).toMatchObject({ 'a/x': '1', 'b/x': '1', 'b/y/z': '2', 'b/leased': '3' });
     expect((await consoleClient.member.client.getOne('b/leased'))?.lease).toBe(ID);
   });
@@ -149,7 +150,7 @@ describe('a batch copy or move', () => {
     const after = { 'b/1': 'one', 'b/2': 'two', 'b/3': 'three', 'b/4': 'four' };
     await put(before);
     await consoleClient.member.client.put('a/1', 'one', { lease: ID });
-    const batch: KeyBatchOperation = { what, ...folders, overwrite: true };
+    const batch: KeyBatchOperation = { what, ...folders, overwrite: true, includeLeased: true };
     const { revision } = await plan(batch);
     const { client } = consoleClient.member;
     // Simulate a batch that stopped after two keys because its browser tab was closed.

@@ -177,8 +177,8 @@ describe.skipIf(browserPath === undefined).each(kinds)('console key actions agai
     const opened = await at.open();
     const { page } = opened;
     await choose(page, 'live/', 'Rename…');
-    // Omit the trailing `/`, a mistake that the preview should reveal.
-    await page.getByLabel('New prefix').fill('old');
+    // Write a star for the `/`, a mistake that the preview should reveal.
+    await page.getByLabel('New prefix').fill('old*');
     await page.keyboard.down('Enter');
     const names = page.getByRole('dialog').locator('.names li');
     await expect.poll(() => names.allTextContents()).toEqual(['olda', 'oldb']);
@@ -293,7 +293,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console key actions agai
     await put({ 'a/old-1': '', 'b/old-2': '', 'b/new': '', 'c/old-3': '' });
     const opened = await at.open();
     const { page } = opened;
-    await page.getByLabel('Search', { exact: true }).fill('old');
+    await page.getByLabel('Search', { exact: true }).fill('old*');
     await page.keyboard.press('Enter');
     await page.getByLabel('Select all matches').check();
     await page.getByLabel('Select b/old-2').uncheck();

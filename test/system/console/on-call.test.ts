@@ -82,7 +82,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     expect(await at.client.getOne('typed')).toBeDefined();
   });
 
-  it('flattens an import, and warns of a missing slash', async () => {
+  it('flattens an import, and refuses a prefix without a separator', async () => {
     await choose('production/', 'Import');
     await dialog
       .getByLabel('File:')
@@ -90,11 +90,50 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     await dialog.getByLabel('Flatten').check();
     await dialog.getByLabel('Prefix').fill('shop');
     await button('Preview', dialog).click();
-    await dialog.getByText('to keep the names apart').waitFor();
+    await dialog.getByText('does not end in a separator').waitFor();
     await dialog.getByLabel('Prefix').fill('shop/');
     await button('Preview', dialog).click();
     await confirm('Import');
     expect(String((await at.client.getOne('shop/server/port'))?.value)).toBe('80');
+  });
+
+  it('restores a typed prefix only if it ends in a separator or a star, and a leased key only on request', async () => {
+    const { header } = await at.client.put('db-old/config', 'good');
+    await at.client.put('db-old/config', 'bad');
+    await at.client.put('db/leader', 'p1', { lease: (await at.client.grantLease(600)).ID });
+    await choose('production/', 'Restore');
+    await dialog.getByLabel('revision').fill(String(header!.revision));
+    const preview = async (prefix: string, text: string): Promise<void> => {
+      await dialog.getByLabel('Prefix').fill(prefix);
+      await button('Preview', dialog).click();
+      await dialog.getByText(text).waitFor();
+    };
+    await preview('', 'the prefix is empty');
+    await preview('db', 'does not end in a separator');
+    await preview('db*', 'Skips 1 key with a lease');
+    await dialog.getByText('db/leader').waitFor();
+    await dialog.getByLabel('Include keys with a lease').check();
+    await preview('db*', '1 to change, 1 to delete');
+    await confirm('Restore');
+    expect(await at.client.getOne('db/leader')).toBeUndefined();
+    expect(await at.client.getText('db-old/config')).toBe('good');
+  });
+
+  it('renames a leased key only on request, and undoes that', async () => {
+    const { ID: lease } = await at.client.grantLease(600);
+    await at.client.put('production/leader', 'p1', { lease });
+    await choose('production/', 'Rename');
+    await dialog.getByLabel('New prefix').fill('next/');
+    await button('Rename', dialog).click();
+    await dialog.getByText('1 key has a lease').waitFor();
+    await dialog.getByLabel('Include keys with a lease').check();
+    await button('Rename', dialog).click();
+    await dialog.getByText('2 keys will be renamed').waitFor();
+    await confirm('Rename');
+    expect(await at.client.getOne('next/leader')).toMatchObject({ lease });
+    await button('Undo').click();
+    await expect.poll(() => at.client.getOne('production/leader')).toMatchObject({ lease });
+    await at.client.revokeLease(lease);
   });
 
   const fillQuota = (): Promise<void> =>

@@ -150,7 +150,7 @@ const views = {
   },
   async rename(page) {
     await choose(page, 'next/shop/', 'Rename');
-    await page.getByLabel('New prefix').fill('next/store');
+    await page.getByLabel('New prefix').fill('next/store/');
     await press(page, 'Rename');
   },
   async import(page) {

@@ -175,13 +175,14 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console of %s', (kin
     await at.client.revokeLease(ID);
   });
 
-  it('warns of a new prefix without its separator', async () => {
+  it('refuses a new prefix without its separator', async () => {
     await go('prefix/app/');
     await page.getByRole('heading', { name: 'app/', exact: true }).waitFor();
     await press('Prefix menu');
     await page.getByRole('menuitem', { name: 'Rename…' }).click();
     await page.getByLabel('New prefix').fill('test');
-    await page.getByText('app/name becomes testname').waitFor();
+    await page.keyboard.press('Enter');
+    await page.getByText('write test/ for the keys below it').waitFor();
     await page.keyboard.press('Escape');
   });
 

@@ -15,6 +15,7 @@ export function usageHint(
     return `for all keys below a prefix, write \`${command} PREFIX --prefix\``;
   if (/^unknown flag: --(json|yaml|output|format)$|^unknown shorthand flag: 'o' in -o(=?(json|yaml))?$/.test(message))
     return `choose the output format with -w, as in \`-w ${message.endsWith('yaml') ? 'yaml' : 'json'}\``;
+  if (message === 'unknown flag: --share-lease') return 'use --include-leased';
   if (message.startsWith('bad member ID arg'))
     return 'name a member by its ID, which is the first column of `member list`';
   if (message.startsWith('unknown shorthand flag') && command === 'put')

@@ -98,7 +98,7 @@ class TextPrinter implements EntryPrinter {
       );
   }
 
-  #printLargest({ operation: { from, to, keys, prefix, isMove }, run }: LargestDeletion): void {
+  #printLargest({ operation: { from, to, keys, prefix, isMove, hasLeases }, run }: LargestDeletion): void {
     // If one operation deleted most of the keys, the rest are probably another client's, so only its undo is a command.
     const isLoop = run.keys >= 2 * keys;
     if (isLoop)
@@ -109,7 +109,7 @@ class TextPrinter implements EntryPrinter {
     const kind = keys === 1 ? 'deletedKey' : isMove && !this.#inv.flags.given('from') ? 'writes' : 'deletedKeys';
     const count = isLoop ? `only ${keys} of those keys` : pluralizeCount(keys, 'key');
     writeStderr(
-      `hint: to undo the largest deletion shown (${count}, ${formatRevisions(from, to)}):\n  ${this.#formatUndo(kind, prefix, from)}\n`,
+      `hint: to undo the largest deletion shown (${count}, ${formatRevisions(from, to)}):\n  ${this.#formatUndo(kind, prefix, from, hasLeases)}\n`,
     );
     if (isLoop || run.keys === keys) return;
     writeStderr(
@@ -118,7 +118,7 @@ class TextPrinter implements EntryPrinter {
     );
   }
 
-  #describe({ kv, deleted, summary }: HistoryEntry): [change: string, details: string] {
+  #describe({ kv, deleted, summary, counts: all }: HistoryEntry): [change: string, details: string] {
     if (summary === undefined) {
       const key = quoteIfUnprintable(kv.key);
       if (deleted) return ['delete', key];
@@ -135,14 +135,20 @@ class TextPrinter implements EntryPrinter {
     const undo =
       writes + summary.deleted === 0
         ? ''
-        : `\n  undo: ${this.#formatUndo(writes > 0 ? 'writes' : 'deletedKeys', summary.prefix, kv.modRevision)}`;
+        : `\n  undo: ${this.#formatUndo(writes > 0 ? 'writes' : 'deletedKeys', summary.prefix, kv.modRevision, all?.hasLeases)}`;
     return [summary.deleted === 0 ? 'put' : kinds.length === 1 ? 'delete' : 'txn', `${counts}${where}${undo}`];
   }
 
-  #formatUndo(kind: UndoneChange['kind'], common: Uint8Array, revision: number): string {
+  #formatUndo(kind: UndoneChange['kind'], common: Uint8Array, revision: number, hasLeases?: boolean): string {
     this.#printedUndos.add(kind);
     const prefix = this.#limitPrefix(common);
-    return formatUndoCommand(this.#inv, { kind, prefix, revision, backupFlags: repeatBackupFlags(this.#inv) });
+    return formatUndoCommand(this.#inv, {
+      kind,
+      prefix,
+      revision,
+      hasLeases,
+      backupFlags: repeatBackupFlags(this.#inv),
+    });
   }
 
   #limitPrefix(common: Uint8Array): Uint8Array {

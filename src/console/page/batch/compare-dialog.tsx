@@ -1,6 +1,7 @@
 /** Compares the keys of two prefixes, as `tsetcd diff` does. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
+import { parsePrefix } from '../../../base/text/prefix.ts';
 import type { JsonBytes } from '../../protocol.ts';
 import { callConsoleApi } from '../api-client.ts';
 import { toDisplayString } from '../bytes.ts';
@@ -14,7 +15,11 @@ export function CompareDialog({ prefix, onClose }: { prefix: JsonBytes; onClose:
   const [requested, setRequested] = useState({ right: '', round: 0 });
   return (
     <Dialog wide title={`${t.compare.button}: ${toDisplayString(prefix)}`} onClose={onClose}>
-      <Form onSubmit={() => setRequested({ right: other, round: requested.round + 1 })}>
+      <Form
+        onSubmit={() =>
+          setRequested({ right: parsePrefix(other, { allowsOpenEnd: true }), round: requested.round + 1 })
+        }
+      >
         <Field class="mono" autoFocus label={t.compare.other} value={other} onInput={setOther} />
         {requested.round > 0 && <Comparison key={requested.round} left={prefix} right={requested.right} />}
         <FormFooter close={t.close} onClose={onClose} submit={t.compare.button} disabled={other === ''} />

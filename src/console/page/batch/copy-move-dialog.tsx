@@ -1,16 +1,16 @@
 /** Copies or renames a key, or all keys with a prefix. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
+import { parsePrefix } from '../../../base/text/prefix.ts';
 import { type BatchPlan, type JsonBytes, type CopyMoveBatch, type KeyBatchJobSummary } from '../../protocol.ts';
 import { markBatchDialogClosed, formatBatchProgress, useBatchRunner } from './batch.ts';
 import { toDisplayString } from '../bytes.ts';
 import { KeyNameList, SkippedKeys } from './key-name-list.tsx';
-import { storedKeySeparator } from '../tree/separator.ts';
 import { isCompactedError } from '../request-error.ts';
 import { useNavigationGuard } from '../route.ts';
 import { callConsoleApi } from '../api-client.ts';
 import { Dialog, ErrorNotice, Notice, useAction } from '../components.tsx';
-import { Field, Form, FormFooter } from '../controls.tsx';
+import { Checkbox, Field, Form, FormFooter } from '../controls.tsx';
 import { t } from '../texts.ts';
 import { PlanNotices } from './plan-notices.tsx';
 
@@ -29,6 +29,7 @@ export interface CopyMoveDialogProps {
 export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps): JSX.Element {
   const { about, button, planned, halfway } = t.transfer[what];
   const [to, setTo] = useState(typeof from === 'string' ? from : '');
+  const [includeLeased, setIncludeLeased] = useState(false);
   const [plan, setPlan] = useState<BatchPlan & { readonly overwrite: boolean }>();
   const { isBusy: planning, error, attempt } = useAction();
   /** Whether the user is undoing the change. */
@@ -40,14 +41,23 @@ export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps
   useNavigationGuard(() => begun && !isOver);
   // An interrupted batch can be finished or undone later.
   useEffect(() => () => markBatchDialogClosed(id), []);
-  const batch = (overwrite: boolean): CopyMoveBatch => ({ what, from, to, one, overwrite });
-  const carryOut = async ({ revision, notes }: BatchPlan, overwrite: boolean, back = false): Promise<void> => {
-    const confirmed = { ...batch(overwrite), shareLease: notes.takesLease !== undefined };
+  /** @throws OperationError for a prefix that is not complete */
+  const readTarget = (): string => (one ? to : parsePrefix(to));
+  const batch = (overwrite: boolean): CopyMoveBatch => ({
+    what,
+    from,
+    to: readTarget(),
+    one,
+    overwrite,
+    includeLeased,
+  });
+  const carryOut = async ({ revision }: BatchPlan, overwrite: boolean, back = false): Promise<void> => {
+    const confirmed = batch(overwrite);
     setReturning(back);
     const end = await run({ batch: confirmed, revision, back });
     if (end?.end !== true || end.lost > 0) return;
     if (back) onClose(undefined);
-    else onClose(to, { id, batch: confirmed, revision, state: 'done', done: end.done });
+    else onClose(confirmed.to, { id, batch: confirmed, revision, state: 'done', done: end.done });
   };
   /** Plans the change. A single key is copied immediately if there is no conflict and nothing to note. */
   const planBatch = async (overwrite: boolean): Promise<void> => {
@@ -64,11 +74,10 @@ export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps
   /** Whether a compaction has made it impossible to determine what was written. */
   const isForgotten = isCompactedError(problem);
   // Closing the dialog during the write would silently leave the batch half applied.
-  const close = (): void => (writing ? stop() : onClose(returning || (state?.done ?? 0) === 0 ? undefined : to));
+  const close = (): void =>
+    writing ? stop() : onClose(returning || (state?.done ?? 0) === 0 ? undefined : readTarget());
   const counted = returning ? t.remove.undoing(state?.done ?? 0) : t.batch.progress(state?.done ?? 0, plan?.total ?? 0);
   const progress = formatBatchProgress(state, counted);
-  const separator = storedKeySeparator();
-  const lacksSeparator = typeof from === 'string' && from.endsWith(separator) && to !== '' && !to.endsWith(separator);
   const next = !isHalfway ? button : returning ? t.transfer.goBack : t.transfer.goOn;
   return (
     <Dialog title={`${button}: ${toDisplayString(from)}`} onClose={close}>
@@ -87,10 +96,10 @@ export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps
             setPlan(undefined);
           }}
         />
+        <fieldset class="fields" disabled={busy || begun} onInput={() => setPlan(undefined)}>
+          <Checkbox label={t.batch.includeLeased} checked={includeLeased} onChange={setIncludeLeased} />
+        </fieldset>
         {!begun && <PlanNotices {...plan} />}
-        {!one && !begun && lacksSeparator && plan?.warnings === undefined && (
-          <Notice>{t.tree.missingSeparator(separator, from, to)}</Notice>
-        )}
         {ready && !one && !begun && (
           <>
             <p>{planned(plan.total)}</p>
@@ -99,7 +108,11 @@ export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps
         )}
         {plan !== undefined && plan.conflicts > 0 && (
           <>
-            <Notice kind="bad">{t.transfer.conflicts(plan.conflicts)}</Notice>
+            <Notice kind="bad">
+              {plan.leasedConflicts === undefined
+                ? t.transfer.conflicts(plan.conflicts)
+                : t.transfer.leasedConflicts(plan.leasedConflicts)}
+            </Notice>
             <KeyNameList keys={plan.inTheWay.slice(0, shownMax)} total={plan.conflicts} />
           </>
         )}
@@ -114,10 +127,9 @@ export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps
           close={writing ? t.batch.stop : begun ? t.close : t.cancel}
           onClose={close}
           submit={isOver || isForgotten ? undefined : planning ? t.edit.checking : writing ? progress : next}
-          danger={plan?.notes.takesLease !== undefined}
           disabled={busy || to === '' || to === from}
         >
-          {plan !== undefined && plan.conflicts > 0 && (
+          {plan !== undefined && plan.conflicts > 0 && plan.leasedConflicts === undefined && (
             <button type="button" class="danger" disabled={busy} onClick={() => attempt(() => planBatch(true))}>
               {t.transfer.overwrite}
             </button>

@@ -1,6 +1,7 @@
 /** Imports a file of keys. The server reads it, with the readers of `tsetcd import`. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
+import { parsePrefix } from '../../../base/text/prefix.ts';
 import { type ImportBatch, importFileBytesMax } from '../../protocol.ts';
 import { formatByteSize, toBase64 } from '../bytes.ts';
 import { Checkbox, Field } from '../controls.tsx';
@@ -11,12 +12,15 @@ export function ImportDialog(props: { prefix: string; onClose: PreviewDialogProp
   const [file, setFile] = useState<File>();
   const [prefix, setPrefix] = useState(props.prefix);
   const [overwrite, setOverwrite] = useState(false);
+  const [includeLeased, setIncludeLeased] = useState(false);
   const [flatten, setFlatten] = useState(false);
   const readBatch = async (): Promise<ImportBatch> => {
     if (file === undefined) throw new Error(t.import.noFile);
     if (file.size > importFileBytesMax) throw new Error(t.import.tooLarge(formatByteSize(importFileBytesMax)));
     const content = { base64: toBase64(new Uint8Array(await file.arrayBuffer())) };
-    return { what: 'import', name: file.name, content, prefix, overwrite, flatten };
+    // The prefix is optional, and the tree's own needs no check.
+    const target = prefix === '' || prefix === props.prefix ? prefix : parsePrefix(prefix);
+    return { what: 'import', name: file.name, content, prefix: target, overwrite, includeLeased, flatten };
   };
   return (
     <PreviewDialog title={t.import.title} button={t.import.button} readBatch={readBatch} onClose={props.onClose}>
@@ -26,6 +30,7 @@ export function ImportDialog(props: { prefix: string; onClose: PreviewDialogProp
       </label>
       <Field label={t.import.prefix} class="mono" autoFocus value={prefix} onInput={setPrefix} />
       <Checkbox label={t.import.overwrite} checked={overwrite} onChange={setOverwrite} />
+      <Checkbox label={t.batch.includeLeased} checked={includeLeased} onChange={setIncludeLeased} />
       <Checkbox label={t.import.flatten} checked={flatten} onChange={setFlatten} />
     </PreviewDialog>
   );

@@ -1,24 +1,27 @@
 /** Restores the keys of a prefix to a time or a revision, as `tsetcd rollback` does. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
+import { parsePrefix } from '../../../base/text/prefix.ts';
 import type { JsonBytes, RollbackBatch } from '../../protocol.ts';
 import { callConsoleApi } from '../api-client.ts';
 import { toDisplayString } from '../bytes.ts';
-import { Field } from '../controls.tsx';
+import { Checkbox, Field } from '../controls.tsx';
 import { t } from '../texts.ts';
 import { PreviewDialog, type PreviewDialogProps } from './preview-dialog.tsx';
 
 export function RestoreDialog(props: { prefix: JsonBytes; onClose: PreviewDialogProps['onClose'] }): JSX.Element {
   // The prefix is editable, since a prefix whose keys were all deleted has no menu in the tree.
-  const [prefix, setPrefix] = useState(props.prefix);
+  const [typed, setTyped] = useState<string>();
+  const [includeLeased, setIncludeLeased] = useState(false);
   // Each of these fields clears the other.
   const [{ time, revision }, setTarget] = useState({ time: '', revision: '' });
   const readBatch = async (): Promise<RollbackBatch> => {
-    if (revision !== '') return { what: 'rollback', prefix, to: Number(revision) };
+    const prefix = typed === undefined ? props.prefix : parsePrefix(typed);
+    if (revision !== '') return { what: 'rollback', prefix, includeLeased, to: Number(revision) };
     const ms = new Date(time).getTime();
     if (!(ms >= 0 && ms <= Date.now())) throw new Error(t.restore.noTarget);
     const found = await callConsoleApi('revisionAt', { second: Math.floor(ms / 1000), nowMs: Date.now() });
-    return { what: 'rollback', prefix, to: found.revision };
+    return { what: 'rollback', prefix, includeLeased, to: found.revision };
   };
   return (
     <PreviewDialog title={t.restore.title} button={t.restore.button} readBatch={readBatch} onClose={props.onClose}>
@@ -27,9 +30,9 @@ export function RestoreDialog(props: { prefix: JsonBytes; onClose: PreviewDialog
         label={t.restore.prefix}
         class="mono"
         autoFocus
-        value={typeof prefix === 'string' ? prefix : toDisplayString(prefix)}
-        readOnly={typeof prefix !== 'string'}
-        onInput={setPrefix}
+        value={typed ?? (typeof props.prefix === 'string' ? props.prefix || '*' : toDisplayString(props.prefix))}
+        readOnly={typeof props.prefix !== 'string'}
+        onInput={setTyped}
       />
       <div class="bar">
         <Field
@@ -47,6 +50,7 @@ export function RestoreDialog(props: { prefix: JsonBytes; onClose: PreviewDialog
           onInput={(text) => setTarget({ time: '', revision: text })}
         />
       </div>
+      <Checkbox label={t.batch.includeLeased} checked={includeLeased} onChange={setIncludeLeased} />
     </PreviewDialog>
   );
 }

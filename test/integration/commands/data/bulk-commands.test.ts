@@ -257,9 +257,9 @@ describe('import', () => {
     await client.put('a', '1', { lease: ID });
     writeFileSync(at('stays.json'), '{"a":"1"}');
     expect(await cli.ok(['import', at('stays.json')])).toContain('unchanged 1');
-    expect(await cli.ok(['import', at('stays.json'), '--overwrite'])).toContain('changed 1');
+    expect(await cli.ok(['import', at('stays.json'), '--overwrite', '--include-leased'])).toContain('changed 1');
     expect((await client.get('a')).kvs[0]).toMatchObject({ lease: 0n });
-    expect(await cli.ok(['import', at('stays.json'), '--overwrite'])).toContain('unchanged 1');
+    expect(await cli.ok(['import', at('stays.json'), '--overwrite', '--include-leased'])).toContain('unchanged 1');
   });
 
   it('rejects a duplicate key and reports both line numbers', async () => {
@@ -354,7 +354,7 @@ describe('apply', () => {
     const { ID } = await client.grantLease(600);
     await client.put('k', 'v', { lease: ID });
     write({ 'a.yaml': 'k: v\n' });
-    expect(await cli.ok(['apply', '-f', join(folder, 'a.yaml')])).toBe('changed 1\n');
+    expect(await cli.ok(['apply', '-f', join(folder, 'a.yaml'), '--include-leased'])).toBe('changed 1\n');
     expect((await client.get('k')).kvs[0]?.lease).toBe(0n);
   });
 
@@ -429,8 +429,8 @@ describe('copy and rename', () => {
     const { ID } = await client.grantLease(600);
     await client.put('a/1', 'x', { lease: ID });
     await cli.put({ 'a/2': 'y', 'b/2': 'y', 'b/3': 'z' });
-    expect(await cli.ok(['copy', 'a/', 'b/', '--dry-run'])).toBe('would create 1\n  + b/1\n');
-    expect(await cli.ok(['copy', 'a/', 'b/'])).toBe('created 1\n');
+    expect(await cli.ok(['copy', 'a/', 'b/', '--include-leased', '--dry-run'])).toBe('would create 1\n  + b/1\n');
+    expect(await cli.ok(['copy', 'a/', 'b/', '--include-leased'])).toBe('created 1\n');
     expect(await cli.pairs('')).toEqual({ 'a/1': 'x', 'a/2': 'y', 'b/1': 'x', 'b/2': 'y', 'b/3': 'z' });
     expect((await client.get('b/1')).kvs[0]?.lease).toBe(ID);
   });
@@ -462,9 +462,10 @@ describe('copy and rename', () => {
     const { ID } = await client.grantLease(600);
     await cli.put({ 'a/1': 'x' });
     await client.put('b/1', 'x', { lease: ID });
-    expect(await cli.ok(['copy', 'a/', 'b/'])).toBe('nothing to do\n');
-    expect(await cli.failure(['rename', 'a/', 'b/'])).toEqual(exitsWith(1, 'conflictingLeases', 'b/1', '--overwrite'));
-    expect(await cli.ok(['rename', 'a/', 'b/', '--overwrite'])).toBe('moved 1\n');
+    const args = ['a/', 'b/', '--include-leased'];
+    expect(await cli.ok(['copy', ...args])).toBe('nothing to do\n');
+    expect(await cli.failure(['rename', ...args])).toEqual(exitsWith(1, 'conflictingValues', 'b/1', '--overwrite'));
+    expect(await cli.ok(['rename', ...args, '--overwrite'])).toBe('moved 1\n');
     await client.revokeLease(ID);
     expect(await cli.pairs('')).toEqual({ 'b/1': 'x' });
   });
@@ -477,14 +478,16 @@ describe('copy and rename', () => {
     await cli.put({ 'a/2': '2', 'a/3': '3' });
     const skipped = exitsWith(1, 'leaseShared', 1);
     await withUser({ read: [''], readwrite: ['a/', 'b/'] }, async () => {
-      const copied = await cli.run([jsonErrors, 'copy', 'a/', 'b/', '--user=u:u']);
+      const copied = await cli.run([jsonErrors, 'copy', 'a/', 'b/', '--include-leased', '--user=u:u']);
       expect(copied).toMatchObject({ code: 1, stdout: 'created 2\n' });
       expect(parseFailure(copied)).toEqual(skipped);
-      const moved = await cli.run([jsonErrors, 'rename', 'a/', 'b/', '--user=u:u']);
+      const moved = await cli.run([jsonErrors, 'rename', 'a/', 'b/', '--include-leased', '--user=u:u']);
       expect(moved).toMatchObject({ code: 1, stdout: 'moved 2\n' });
       expect(parseFailure(moved)).toEqual(skipped);
       // Without write permission for the destination, the command fails instead of skipping keys.
-      expect((await cli.run(['copy', 'a/', 'c/', '--user=u:u'])).stderr).toContain('permission denied');
+      expect((await cli.run(['copy', 'a/', 'c/', '--include-leased', '--user=u:u'])).stderr).toContain(
+        'permission denied',
+      );
     });
     expect(await cli.pairs('')).toEqual({ 'a/1': '1', 'b/2': '2', 'b/3': '3', other: '1' });
   });
@@ -579,7 +582,7 @@ describe('rollback and undelete', () => {
     const then = await cli.put({ other: '1', same: '2' });
     for (const key of ['expired', 'leased', 'other', 'same']) await client.put(key, '2', { lease: faulty.ID });
     await client.revokeLease(expired.ID);
-    expect(await cli.run(['rollback', '*', `--to=${then}`])).toMatchObject({
+    expect(await cli.run(['rollback', '*', `--to=${then}`, '--include-leased'])).toMatchObject({
       code: 0,
       stderr: expect.stringContaining('1 key') as string,
     });
