@@ -394,8 +394,7 @@ export type PlanNote =
   | 'keepsLease'
   | 'leased'
   | 'exists'
-  | 'hasLease'
-  | 'storedAsEnv';
+  | 'hasLease';
 
 export interface KeyDiff {
   readonly key: JsonBytes;

@@ -150,7 +150,7 @@ export async function* readDotenvKeyValues(
   lines: AsyncIterable<InputLine>,
   name: string,
   dialect: EnvDialect,
-  errors: Pick<InputErrors, 'attempt'>,
+  errors: InputErrors,
 ): AsyncGenerator<PositionedKeyValue, void> {
   let open: Assignment | undefined;
   for await (const line of dialect === 'dotenv' ? markBacktickQuotes(lines) : lines) {

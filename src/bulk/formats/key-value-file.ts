@@ -32,7 +32,7 @@ import { extractKeyValuesFromTree, encryptedBySopsError, type KeyValueWithLine }
 import { DocumentMap, type DocumentTree } from './document-tree.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { mapReportingAll, readReportingAll, type InputErrors } from './input-errors.ts';
-import { findStoredAsEnv, readPropertiesKeeping, type StoredValues } from './properties-as-env.ts';
+import { readPropertiesKeyValues } from './properties-file.ts';
 import { equalBytes, utf8Bytes } from '../../base/bytes.ts';
 import { flattenDocuments, isApplicationDocument, isNestedMap, isRecord, resemblesRecord } from './flatten.ts';
 import { listProfileSettings, type ProfileChoice, readProfileDocuments } from './spring-profiles.ts';
@@ -59,6 +59,8 @@ export interface ReadOptions {
   /** Reads nested YAML and JSON as `flatten.ts` describes. */
   readonly flatten?: boolean;
   readonly profiles?: ProfileChoice | undefined;
+  /** Called once for each doubt about the file's content. */
+  readonly onWarning?: ((text: string) => void) | undefined;
   /** Called before a large document is parsed in one synchronous step. */
   readonly onSlowParse?: (name: string) => void;
 }
@@ -246,7 +248,6 @@ async function readContent(
   fd: number,
   name: string,
   chosen: KeyValueFileFormat | undefined,
-  stored: StoredValues | undefined,
   options: ReadOptions,
 ): Promise<KeyValueFileContent> {
   const lines = await firstLines(fd, name, (chosen ?? formatFromName(name)) === 'properties');
@@ -258,7 +259,7 @@ async function readContent(
   const warn = (text: string): void => {
     if (warned.has(text) || warned.size === warningsMax) return;
     warned.add(text);
-    stored?.warn(text);
+    options.onWarning?.(text);
   };
   switch (format) {
     case 'json': {
@@ -275,11 +276,10 @@ async function readContent(
     case 'properties': {
       // Comments may have any encoding.
       const anyLines = (): AsyncIterable<InputLine> => readInputLines(fd, name, 'misencoded too');
-      const kept = chosen === undefined && stored !== undefined ? await findStoredAsEnv(anyLines(), name, stored) : [];
       return {
         prefix: undefined,
         read: (errors) => {
-          const pairs = refuseSops(readPropertiesKeeping(kept, anyLines(), name, errors), name);
+          const pairs = refuseSops(readPropertiesKeyValues(anyLines(), name, errors), name);
           return selectPropertiesProfiles(pairs, anyLines(), name, options.profiles);
         },
       };
@@ -326,21 +326,19 @@ async function* refuseSops(
 /**
  * @param name  a file, or `-` for standard input. With `content`, it is not opened, and only suggests the format
  * @param format  by default, it is detected
- * @param stored  decides between the two readings of a `.properties` file, if no format is given; gets warnings
  * @throws OperationError
  */
 export async function openKeyValueFile(
   name: string,
   content?: Uint8Array,
   format?: KeyValueFileFormat,
-  stored?: StoredValues,
   options: ReadOptions = {},
 ): Promise<KeyValueFile> {
   const shown = name === '-' ? 'standard input' : name;
   let opened: number | undefined;
   try {
     const fd = (opened = openInputAsUtf8(name, content));
-    const { prefix, read } = await readContent(fd, shown, format, stored, options);
+    const { prefix, read } = await readContent(fd, shown, format, options);
     return {
       prefix,
       read: () => readReportingAll(read),

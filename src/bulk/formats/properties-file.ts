@@ -50,7 +50,7 @@ function endsWithEscape(text: string): boolean {
 }
 
 /** The key ends at the first unescaped `=`, `:` or space. */
-export function parseProperty(text: string, where: string): FileKeyValue {
+function parseProperty(text: string, where: string): FileKeyValue {
   let end = 0;
   while (end < text.length && !'=: \t\f'.includes(text.charAt(end))) end += text.charAt(end) === '\\' ? 2 : 1;
   if (end === 0) throw invalidInputError(`${where}: no key`, 'missingKey');

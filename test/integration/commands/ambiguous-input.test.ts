@@ -16,26 +16,10 @@ function save(name: string, text: string): string {
   return join(dir, name);
 }
 
-it.each(['apply --prune=p. -f', 'import --overwrite', 'import'])(
-  '`%s` keeps the values that 0.1.0 read from a .properties file',
-  async (command) => {
-    const stored = { 'p.a': 'x', 'p.path': 'C:\\users', 'p.space': 'y', 'p.lines': '1\np.2', 'p.host:port': 'z' };
-    await cli.ok(['del', 'p.', '--prefix']);
-    await cli.put(stored);
-    const file = save(
-      'old.properties',
-      `p.a="x"\np.path='C:\\users'\np.space=y \np.lines="1\np.2"\np.new="n"\np.host:port=z`,
-    );
-    const { code, stderr } = await cli.run([...command.split(' '), file]);
-    expect({ code, warnings: stderr.match(/--format properties/g)?.length }).toEqual({ code: 0, warnings: 5 });
-    expect(await cli.pairs('p.')).toEqual({ ...stored, 'p.new': '"n"' });
-  },
-);
-
-it("--format properties selects Java's reading, which then stays without a warning", async () => {
+it('a .properties file is read as Java reads it, whatever is stored, unless --format says otherwise', async () => {
   await cli.put({ 'q.a': 'x' });
   const file = save('java.properties', 'q.a="x"\n');
-  await cli.ok(['apply', '-f', file, '--format=properties']);
+  expect(await cli.ok(['apply', '-f', file, '--format=env'])).toBe('nothing to do\n');
   await cli.ok(['apply', '-f', file]);
   expect(await cli.pairs('q.')).toEqual({ 'q.a': '"x"' });
 });
@@ -55,16 +39,6 @@ it('--format dotenv reads backticks around a whole value as quotes', async () =>
 it('--format dotenv keeps a backtick that no other one closes', async () => {
   await cli.ok(['import', '--format=dotenv', save('b.env', 'F1=`a\nF2=b\nF3=`c`\nF4=`d # e\nF5=f\n')]);
   expect(await cli.pairs('F')).toEqual({ F1: '`a', F2: 'b', F3: 'c', F4: '`d', F5: 'f' });
-});
-
-it('a .properties file needs permission only for its own keys', async () => {
-  const secured = await CliFixture.open({ 'bcrypt-cost': '4' });
-  const setup = ['user add root:p', 'user grant-role root root', 'user add app:p', 'role add app'];
-  setup.push('role grant-permission app readwrite s. --prefix', 'user grant-role app app', 'auth enable');
-  for (const line of setup) expect(await secured.run(line.split(' ')), line).toMatchObject({ code: 0 });
-  expect((await secured.run(['get', 'password', '--user=app:p'])).stderr).toContain('permission denied');
-  const file = save('jaas.properties', 's.jaas=Login required \\\n  password="x"\n');
-  expect(await secured.run(['import', file, '--user=app:p'])).toMatchObject({ code: 0 });
 });
 
 it('lock refuses --limit after the name of its command', async () => {

@@ -128,15 +128,6 @@ describe('an import', () => {
     expect(await all()).toEqual({ 'p/B': 'old', 'p/C': '3' });
   });
 
-  it('keeps a value that was stored from a .properties file read as .env', async () => {
-    await put({ 'p/a': 'x', 'p/b': 'old' });
-    const batch = file('app.properties', 'a="x"\nb="y"\n', { prefix: 'p/', overwrite: true });
-    const plan = await preview(batch);
-    expect(plan).toMatchObject({ keys: ['p/b'], notes: { storedAsEnv: 1 } });
-    await apply(batch, plan);
-    expect(await all()).toEqual({ 'p/a': 'x', 'p/b': '"y"' });
-  });
-
   it('is undone except for the keys that somebody else has created again', async () => {
     const batch = file('a.env', 'A=1\nB=2\n');
     await apply(batch, await preview(batch));

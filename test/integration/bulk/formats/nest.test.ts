@@ -45,7 +45,7 @@ async function expectRoundTrip(pairs: string[][], format: 'yaml' | 'json'): Prom
   const document = new NestedDocument(Buffer.from('p/'));
   for (const [key, value] of pairs)
     document.add({ key: Buffer.from(`p/${key}`), value: Buffer.from(value), lease: 0n });
-  const file = await openKeyValueFile('-', Buffer.from(document.format(format)), undefined, undefined, {
+  const file = await openKeyValueFile('-', Buffer.from(document.format(format)), undefined, {
     flatten: true,
   });
   const found = new Map();

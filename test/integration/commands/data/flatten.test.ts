@@ -91,13 +91,6 @@ describe.each(['import file', 'apply -f file'])('`%s`', (command) => {
     },
   );
 
-  it('compares quoted properties with the keys under the target prefix', async () => {
-    await cli.put({ outside: 'x', 's/inside': 'x' });
-    writeFileSync(join(dir, 'file.properties'), 'outside="x"\ninside="x"\n');
-    expect(await run(`${command}.properties --to s/`, '')).toMatchObject({ code: 0 });
-    expect(await cli.pairs('s')).toEqual({ 's/outside': '"x"', 's/inside': 'x' });
-  });
-
   it('joins names only if the target prefix ends in a star', async () => {
     expect(await run(`${command} --to shop`, 'port=1')).toMatchObject({ code: 128 });
     expect(await run(`${command} --to shop*`, 'port=1')).toMatchObject({ code: 0, stderr: '' });
