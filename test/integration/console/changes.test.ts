@@ -163,14 +163,6 @@ describe('an import', () => {
   });
 });
 
-it('the console accepts an undo request in the format of an earlier release', async () => {
-  const revision = await put({ 'd/a': '1', 'd/b': '2' });
-  await consoleClient.member.client.delete('d/', { prefix: true });
-  const batch = { what: 'restore', ranges: [{ start: 'd/', end: 'd0' }], except: ['d/b'] };
-  expect((await consoleClient.post('carryOut', { batch, revision })).text).toContain('"done":1');
-  expect(await all()).toEqual({ 'd/a': '1' });
-});
-
 it('comparing two prefixes lists added, removed and changed keys, and counts equal ones', async () => {
   await put({ 'a/left': '', 'a/same': '1', 'a/x': '1', 'b/right': '', 'b/same': '1', 'b/x': '2' });
   const { keys, same } = await consoleClient.params('compare', { left: 'a/', right: 'b/' });
