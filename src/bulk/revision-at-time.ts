@@ -70,9 +70,8 @@ async function queryMember(
       answer as Partial<RevisionAtResult> & {
         readonly now?: string;
       };
-    if (typeof revision !== 'number' || typeof since !== 'string') return undefined;
-    // Members that run an earlier release do not report their current time, so assume that their clock matches ours.
-    const nowMs = now === undefined ? requestedMs : Date.parse(now);
+    if (typeof revision !== 'number' || typeof since !== 'string' || typeof now !== 'string') return undefined;
+    const nowMs = Date.parse(now);
     const isNear = nowMs >= requestedMs - clockSkewToleranceMs && nowMs <= readUserClock() + clockSkewToleranceMs;
     return {
       revision,

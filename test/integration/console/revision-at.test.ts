@@ -5,7 +5,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { handleRevisionAt } from '../../../src/console/methods/changes.ts';
 
 async function askMember(answer: object) {
-  const body = JSON.stringify({ since: '2020-01-01T00:00:00Z', ...answer });
+  const body = JSON.stringify({ since: '2020-01-01T00:00:00Z', now: new Date(), ...answer });
   const server = createServer((_request, response) => response.setHeader('connection', 'close').end(body));
   await once(server.listen(0, '127.0.0.1'), 'listening');
   onTestFinished(() => void server.close());

@@ -121,8 +121,10 @@ describe('resolving a time to a revision', () => {
   const get = (...words: string[]): Promise<CliResult> =>
     runCli(['get', 'k', ...words], { env: { ETCDCTL_ENDPOINTS: `${a.endpoint},${b.endpoint}` } });
 
+  const answer = (fields: object): string => JSON.stringify({ ...fields, now: new Date() });
+
   it('takes the newest revision that any member reports', async () => {
-    const known = (revision: number, since: string) => (): string => JSON.stringify({ revision, since });
+    const known = (revision: number, since: string) => (): string => answer({ revision, since });
     Object.assign(a.pages, {
       '/revision?ago=600': known(5, '2026-01-02'),
       '/revision?at=1772359200': known(3, '2026-01-02'),
@@ -147,7 +149,7 @@ describe('resolving a time to a revision', () => {
   });
 
   it('succeeds while another member hangs', async () => {
-    a.pages['/revision?ago=600'] = () => '{"revision":5,"since":"2026-01-01"}';
+    a.pages['/revision?ago=600'] = () => answer({ revision: 5, since: '2026-01-01' });
     const waiting = new Set<Socket>();
     const hung = createServer((socket) => {
       socket.on('error', () => undefined).on('close', () => waiting.delete(socket));
@@ -164,16 +166,16 @@ describe('resolving a time to a revision', () => {
   });
 
   it('ignores members that have no leader', async () => {
-    const behind = (): string => '{"revision":0,"since":"2026-01-01","inDoubt":true,"isBehind":true}';
+    const behind = (): string => answer({ revision: 0, since: '2026-01-01', inDoubt: true, isBehind: true });
     a.pages['/revision?ago=600'] = behind;
     expect(parseFailure(await get('--at=10m', jsonErrors))).toEqual(exitsWith(1, 'noLeader'));
-    b.pages['/revision?ago=600'] = () => '{"revision":5,"since":"2026-01-01"}';
+    b.pages['/revision?ago=600'] = () => answer({ revision: 5, since: '2026-01-01' });
     expect(await get('--at=10m')).toMatchObject({ code: 0 });
     expect(read).toEqual([5]);
   });
 
   it("fails when the members' clocks differ", async () => {
-    a.pages['/revision?ago=600'] = () => '{"revision":0,"since":"2026-01-01","inDoubt":true,"isApart":true}';
+    a.pages['/revision?ago=600'] = () => answer({ revision: 0, since: '2026-01-01', inDoubt: true, isApart: true });
     expect(parseFailure(await get('--at=10m', jsonErrors))).toEqual(exitsWith(1, 'memberClocksDiffer'));
   });
 
@@ -185,7 +187,7 @@ describe('resolving a time to a revision', () => {
       const text = at.toTimeString().slice(0, 5);
       if (hours > 0) at.setDate(at.getDate() - 1);
       const page = `/revision?at=${at.getTime() / 1000}`;
-      a.pages[page] = () => (asked.push(text), '{"revision":5,"since":"2026-01-01"}');
+      a.pages[page] = () => (asked.push(text), answer({ revision: 5, since: '2026-01-01' }));
       expect(await get(`--at=${text}`)).toMatchObject({ code: 0 });
     }
     expect([asked.length, read]).toEqual([2, [5, 5]]);
@@ -197,7 +199,7 @@ describe('resolving a time to a revision', () => {
     at.setHours(at.getHours() + 1, at.getMinutes(), 0, 0);
     const text = at.toTimeString().slice(0, 5);
     at.setDate(at.getDate() - 1);
-    a.pages[`/revision?at=${at.getTime() / 1000}`] = () => '{"revision":5,"since":"2026-01-01"}';
+    a.pages[`/revision?at=${at.getTime() / 1000}`] = () => answer({ revision: 5, since: '2026-01-01' });
     expect(await runCli(['rollback', 'k*', `--to=${text}`, `--endpoints=${a.endpoint}`])).toMatchObject({
       code: 0,
       stderr: `using revision 5, the newest at ${at.toISOString()}\n`,
@@ -205,7 +207,8 @@ describe('resolving a time to a revision', () => {
   });
 
   it('makes `rollback` print when the selected revision was written', async () => {
-    a.pages['/revision?ago=600'] = () => '{"revision":5,"written":"2026-01-02T10:00:00.000Z","since":"2026-01-01"}';
+    a.pages['/revision?ago=600'] = () =>
+      answer({ revision: 5, written: '2026-01-02T10:00:00.000Z', since: '2026-01-01' });
     expect(await runCli(['rollback', 'k*', '--to=10m', `--endpoints=${a.endpoint}`])).toMatchObject({
       code: 0,
       stderr: 'using revision 5, the newest 10m ago; it was written at 2026-01-02T10:00:00.000Z\n',
