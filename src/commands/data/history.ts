@@ -141,7 +141,7 @@ export const historyCommand = defineCommand({
   namespace: 'applied',
   about: [
     'Shows each change to a key since the last compaction, oldest first: revision, put or delete, version and value. The version that was current at the compaction is included.',
-    "On a terminal, or with --times, it also shows the time (UTC) and user of each change. Only tsetcd members record these. A deletion has no user if the key's lease expired or was revoked by root.",
+    "It also shows the time (UTC) and user of each change. Only tsetcd members record these. A deletion has no user if the key's lease expired or was revoked by root.",
     `With --prefix it shows the revision, time, user, key and value of every change under a prefix. On a terminal, a revision with more than ${listedChangesMax} keys is summarized, with the command that undoes it. Backups record no users.`,
     `From etcd, at most the newest ${etcdHistoryRevisionsMax} changes are read unless --limit or --from-rev is given.`,
     'With --from it reads backups instead of the cluster, so it also shows compacted changes. Times are then those recorded by `backup run --continuous`, even for etcd.',
@@ -180,12 +180,9 @@ export const historyCommand = defineCommand({
     const steps = onlyDeletions
       ? found.steps.filter(({ deleted }) => deleted).slice(-Math.max(0, inv.flags.int('limit')))
       : found.steps;
-    // Show times only on a terminal, in JSON-based formats, or with `--times` or `--from`. Other output keeps the
-    // columns of earlier releases, since scripts may parse it.
-    const showsTimes =
-      printer.supports('document') || inv.flags.given('from') || hasTimes || process.stdout.isTTY === true;
-    const known: RevisionInfoMap = showsTimes ? found.known : new Map();
-    if (steps.length > 0 && showsTimes && known.size === 0 && sink === undefined)
+    const { known } = found;
+    const expectsTimes = hasTimes || inv.flags.given('from') || process.stdout.isTTY === true;
+    if (steps.length > 0 && expectsTimes && known.size === 0 && sink === undefined)
       writeStderr(
         inv.flags.given('from')
           ? '(the time of this change is unknown: no continuous backup ran then, or the cluster was restored since)\n'

@@ -75,10 +75,10 @@ describe('tsetcd-only commands', { timeout: 120_000 }, () => {
     );
     await ok(['put', 'half/a', '1']);
     expect(await ok(['import', '--to=half/'], text)).toMatch(
-      /create 1, change 0, unchanged 1, in the way 0\ncreated 1, changed 0\n$/,
+      /create 1, change 0, unchanged 1, conflicting 0\ncreated 1, changed 0\n$/,
     );
     expect(await ok(['import', '--to=half/'], text)).toMatch(
-      /create 0, change 0, unchanged 2, in the way 0\ncreated 0, changed 0\n$/,
+      /create 0, change 0, unchanged 2, conflicting 0\ncreated 0, changed 0\n$/,
     );
   });
 
@@ -87,7 +87,7 @@ describe('tsetcd-only commands', { timeout: 120_000 }, () => {
     const text = '{"key":"way/a","value":"theirs"}\n{"key":"way/b","value":"new"}\n';
     const refused = await tsetcd(['import'], text);
     expect(refused.code).toBe(1);
-    expect(refused.stdout).toMatch(/create 1, change 0, unchanged 0, in the way 1\n$/);
+    expect(refused.stdout).toMatch(/create 1, change 0, unchanged 0, conflicting 1\n$/);
     expect(refused.stderr).toContain('way/a');
     expect(await ok(['get', 'way/', '--prefix'])).toBe('way/a\nmine\n');
     expect(await ok(['import', '--skip-existing'], text)).toContain('created 1, changed 0');
@@ -165,12 +165,12 @@ describe('tsetcd-only commands', { timeout: 120_000 }, () => {
         .map((l) => l.trim().split(/ {2,}/));
     const time = expect.stringMatching(/^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ$/) as string;
     expect(rows(await ok(['history', 'h']))).toEqual([
-      [String(base), 'put', 'version 1', 'one'],
-      [String(base + 1), 'put', 'version 2', 'two'],
-      [String(base + 2), 'delete'],
-      [String(base + 3), 'put', 'version 1', 'three'],
+      [String(base), 'put', 'version 1', time, 'one'],
+      [String(base + 1), 'put', 'version 2', time, 'two'],
+      [String(base + 2), 'delete', time],
+      [String(base + 3), 'put', 'version 1', time, 'three'],
     ]);
-    expect(rows(await ok(['history', 'h', '--limit=1', '--times']))).toEqual([
+    expect(rows(await ok(['history', 'h', '--limit=1']))).toEqual([
       [String(base + 3), 'put', 'version 1', time, 'three'],
     ]);
     expect(rows(await ok(['history', 'h', `--to-rev=${base}`]))).toHaveLength(1);

@@ -18,7 +18,7 @@ export const historyFlags = withBackupFlags([
   {
     name: 'times',
     type: 'bool',
-    usage: 'show the time and user of each change, even if the output is not a terminal',
+    usage: 'with -w csv or --columns, also show the time and user of each change',
   },
   { name: 'to-rev', type: 'int', usage: 'end at this revision; 0 for the newest' },
   ...outputFlags,

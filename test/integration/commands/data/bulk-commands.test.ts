@@ -171,7 +171,7 @@ describe('import', () => {
     await cli.put({ b: 'mine', c: 'same' });
     const stdin = lines({ a: '1', b: '2', c: 'same' });
     expect(plan(await cli.ok(['import', '--dry-run'], { stdin }))).toBe(
-      '+ a\n! b\nplan as of revision R: create 1, change 0, unchanged 1, in the way 1\n',
+      '+ a\n! b\nplan as of revision R: create 1, change 0, unchanged 1, conflicting 1\n',
     );
     const file = at('conflicting.jsonl');
     writeFileSync(file, stdin);
@@ -185,7 +185,7 @@ describe('import', () => {
     expect(await cli.ok(['import', '--skip-existing'], { stdin })).toContain('\ncreated 1, changed 0\n');
     expect(await cli.pairs('')).toEqual({ a: '1', b: 'mine', c: 'same' });
     expect(plan(await cli.ok(['import', '--overwrite', '--dry-run'], { stdin }))).toBe(
-      '~ b\nplan as of revision R: create 0, change 1, unchanged 2, in the way 0\n',
+      '~ b\nplan as of revision R: create 0, change 1, unchanged 2, conflicting 0\n',
     );
     expect(await cli.ok(['import', '--overwrite'], { stdin })).toContain('\ncreated 0, changed 1\n');
     expect(await cli.pairs('')).toEqual({ a: '1', b: '2', c: 'same' });
@@ -243,7 +243,7 @@ describe('import', () => {
     expect((await client.leaseTimeToLive(leases[2] ?? 0n)).grantedTTL).toBe(600);
     await client.delete('', { prefix: true });
     expect(await cli.ok(['import', '--leases=skip'], { stdin })).toMatch(
-      /in the way 0, 3 with a lease left out\ncreated 1, changed 0\n$/,
+      /conflicting 0, 3 with a lease left out\ncreated 1, changed 0\n$/,
     );
     expect(await cli.pairs('')).toEqual({ d: '1' });
     expect(await cli.ok(['import', '--leases=none'], { stdin })).toContain('created 3, changed 0\n');
@@ -673,9 +673,9 @@ describe('diff', () => {
 });
 
 describe('history, du and find', () => {
-  /** Returns the output of `history --times`, with each timestamp replaced by T. */
+  /** Returns the output of `history`, with each timestamp replaced by T. */
   const history = async (...words: string[]): Promise<string> =>
-    (await cli.ok(['history', '--times', ...words])).replaceAll(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ/g, 'T');
+    (await cli.ok(['history', ...words])).replaceAll(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ/g, 'T');
 
   it('history prints changes in columns, and only the newest with --limit', async () => {
     const first = await cli.put({ h: 'one' });
@@ -688,7 +688,6 @@ describe('history, du and find', () => {
       `${first}  put     version 1  T  one\n${first + 1}  put     version 2  T  two (lease ${lease})\n${first + 2}  delete             T\n`,
     );
     expect(await history('h', '--limit=1')).toBe(`${first + 2}  delete    T\n`);
-    expect(await cli.ok(['history', 'h', '--limit=1'])).toBe(`${first + 2}  delete\n`);
     expect(await cli.ok(['history', 'h', '-w', 'grid', `--to-rev=${first + 1}`, '--limit=1'])).toMatch(
       new RegExp(`put +│ 2 +│ two +│ ${lease}`),
     );
