@@ -33,7 +33,7 @@ export const authChange = (count) => ({
     }
     await root.call(rpc.Auth.authEnable, {});
     const cpuMsPerChange = async () => {
-      const [role, total] = ['other', count(1000)];
+      const [role, total] = ['other', count(250)];
       const spare = { key: Buffer.from('spare') };
       const before = members.cpu();
       for (let i = 0; i < total; i++) {

@@ -112,10 +112,11 @@ describe('startMember', () => {
     const { key } = await former.call(Lock.lock, { name });
     const second = former.call(Lock.lock, { name });
     await until('the second in the line', () => member.metrics().includes('etcd_debugging_mvcc_watcher_total 1'));
-    // Changing the password invalidates existing tokens.
-    await former.call(Auth.userChangePassword, { name: 'root', password: 'new' });
+    // Disabling authentication invalidates existing tokens.
+    await former.call(Auth.authDisable, {});
+    await client.call(Auth.authEnable, {});
     await expect(former.get('k')).rejects.toThrow('invalid auth token');
-    const now = await login('new');
+    const now = await login('old');
     await now.call(Lock.unlock, { key });
     const { kvs } = await now.get('l/', { prefix: true });
     expect(kvs.map((kv) => kv.key)).toEqual([(await second).key]);
