@@ -5,7 +5,6 @@
 import type { MemberId } from '../../raft/types.ts';
 import type { ClusterMember } from '../membership/member-json.ts';
 import type { Markers } from './markers.ts';
-import type { StartRefusal } from './start-checks.ts';
 
 /** Call this for each accepted start. @param members  the members that this one knows before it forces a new cluster */
 export function recordForceFlag(markers: Markers, hasFlag: boolean, members: readonly ClusterMember[]): void {
@@ -18,7 +17,7 @@ export function checkForceFlag(
   markers: Markers,
   memberId: MemberId,
   members: readonly ClusterMember[],
-): StartRefusal | undefined {
+): { readonly reason: string; readonly message: string; readonly isFinal: true } | undefined {
   if (!markers.has('force-flag')) return undefined;
   // An interrupted forced start still lists the old members. A member that has never started has no name, and no data.
   const known = markers.read('force-flag');
