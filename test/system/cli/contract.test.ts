@@ -184,7 +184,7 @@ describe('a mistake in the command line', () => {
     ['member remove m1 --error-format json', 'member list'],
     ['server --port 1', '--listen-client-urls'],
     ['server --data-dri d', '--data-dir'],
-    ['lock j true --timeout 30s up', 'not passed to true'],
+    ['lock j true --timeout 30s up', 'put -- between'],
   ])('gets a hint for `%s`', async (line, hint) => {
     expect((await tsetcd(line)).stderr).toContain(hint);
   });

@@ -200,8 +200,7 @@ describe('tsetcd-only commands', { timeout: 120_000 }, () => {
       `would remove member ${id}, called default, from a cluster of 1\n`,
     );
     expect(await ok(['compaction', '2', '--dry-run'])).toContain('would compact the history before revision 2');
-    // Without a terminal, --confirm does not prompt.
-    expect(await ok(['del', 'dry/a', '--confirm'])).toBe('1\n');
+    expect(await ok(['del', 'dry/a', '--confirm', '--yes'])).toBe('1\n');
     expect(await ok(['get', 'dry/b', '--keys-only'])).toBe('dry/b\n\n');
   });
 

@@ -325,6 +325,7 @@ describe.runIf(process.platform === 'linux')('the error of a command whose log i
   async function startFailing(line, sharesOutput) {
     const log = openPipe('log');
     log.fill();
+    work.write('exit-75', 'exit 75');
     work.write('bad', '{{getv "missing"}}');
     for (const key of ['a/ok/x', 'a/b-c', 'a/b_c']) await client.put(key, '');
     const job = start([...command, ...line.split(' ')], ['ignore', sharesOutput ? log.shared : 'ignore', log.shared]);
@@ -341,7 +342,8 @@ describe.runIf(process.platform === 'linux')('the error of a command whose log i
     ['exec a/ -- true', false, 3],
     ['exec a/ok/ -- ./missing', true, 1],
     ['exec a/ok/ --restart -- ./missing', true, 1],
-    ['lock job -- ./missing', true, 1],
+    ['lock job -- false', true, 1],
+    ['lock job -- sh exit-75', true, 75],
   ])('reaches a busy reader: %s', async (line, sharesOutput, status) => {
     const { log, job } = await startFailing(line, sharesOutput);
     await until('the error', () => log.read().includes('Error: '));

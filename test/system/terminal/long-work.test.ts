@@ -229,7 +229,7 @@ describe('an interrupted write', () => {
 
   it.each([
     { folders: 2, undone: ['0of2/', '1of2/'], scope: 'under the same prefix' },
-    { folders: 11, undone: ["''"], scope: 'to any key' },
+    { folders: 11, undone: ["'*'"], scope: 'to any key' },
   ])('to $folders folders is undone with the changes $scope', async ({ folders, undone, scope }) => {
     const pairs = Array.from({ length: total }, (_, i) => [`${i % folders}of${folders}/${i}`, 'v']);
     writeFileSync(join(fixture.dir, 'folders.json'), JSON.stringify(Object.fromEntries(pairs)));

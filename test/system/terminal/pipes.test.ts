@@ -25,7 +25,7 @@ describe('confirmation', () => {
   it.each([
     `echo app/a=1 | ${prune}`,
     `echo app/a=1 | ${prune} --confirm --yes`,
-    `echo app/a=1 | ${prune} --confirm 2>log`,
+    `echo app/a=1 | TSETCD_CONFIRM=1 ${prune} 2>log`,
     `echo app/a=1 | ${prune} --user unneeded`,
     'echo | TSETCD_CONFIRM=1 etcdctl del app/old',
   ])('`%s` asks nothing', async (line) => {
