@@ -33,7 +33,7 @@ export const authChange = (count) => ({
     }
     await root.call(rpc.Auth.authEnable, {});
     const cpuMsPerChange = async () => {
-      const [role, total] = ['other', count(250)];
+      const [role, total] = ['other', count(500)];
       const spare = { key: Buffer.from('spare') };
       const before = members.cpu();
       for (let i = 0; i < total; i++) {
@@ -53,6 +53,8 @@ export const authChange = (count) => ({
         await Promise.all(
           Array.from({ length: streamsPerConnection }, (_, i) => openWatch(session, token, `app/${i}`)),
         );
+      // The first round pays for collecting the garbage of the new streams.
+      await cpuMsPerChange();
       return { changeCpuMs: await cpuMsPerChange(), withoutStreamsCpuMs };
     } finally {
       for (const session of sessions) session.destroy();
