@@ -72,7 +72,7 @@ describe.each(kinds)('`tsetcd top` against %s', { timeout: 120_000 }, (kind) => 
     expect(stdout).toMatch(/^members: 1 {2}revision: \d+ {2}leases: 1\n\nmember +role +get\/s/);
     expect(stdout).toContain('"hot/\\x1b[31mkey"');
     expect(stdout).not.toContain('\x1b');
-    const jobs = await top('--prefix=jobs/', '--once');
+    const jobs = await top('--prefix=job*', '--once');
     expect(jobs.stdout).toContain('jobs/');
     expect(jobs.stdout).not.toContain('hot/');
   });

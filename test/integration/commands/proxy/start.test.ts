@@ -102,7 +102,7 @@ describe('the gRPC proxy', () => {
       `--advertise-client-url=${address}`,
       `--metrics-addr=http://127.0.0.1:${metricsPort}`,
     ];
-    void start(...words, `--endpoints=${own()}`, '--namespace=ns/');
+    void start(...words, `--endpoints=${own()}`, '--namespace=ns/*');
     await vi.waitFor(() => expect(stops).toHaveLength(1), { timeout: 10_000 });
     await serves(address);
     expect(await cli.pairs('ns/')).toEqual({ 'ns/through': 'it' });
