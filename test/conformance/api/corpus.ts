@@ -28,14 +28,24 @@ export interface Area {
 const dataDir = join(import.meta.dirname, '../../data');
 
 export function loadArea(name: string): Area {
-  return JSON.parse(readFileSync(join(dataDir, 'api', `${name}.json`), 'utf8'), maskPartialSort) as Area;
+  const text = readFileSync(join(dataDir, 'api', `${name}.json`), 'utf8');
+  return JSON.parse(text, (_name, value: Json) => refuseEmptyPassword(maskPartialSort(value))) as Area;
+}
+
+/** Expects a refusal where etcd accepted a login with an empty password, unless etcd itself is being tested. */
+function refuseEmptyPassword(step: Json): Json {
+  if (process.env['TSETCD_REFERENCE'] || !isObject(step) || step['call'] !== 'etcdserverpb.Auth/Authenticate')
+    return step;
+  const { response, ...rest } = step;
+  if (response === undefined || !isObject(step['request']) || step['request']['password'] !== '') return step;
+  return { ...rest, error: { code: 3, message: 'etcdserver: authentication failed, invalid user ID or password' } };
 }
 
 /**
  * Replaces the expected keys with wildcards if a range has a limit and a sort target, but no sort order. In that case
  * etcd sorts only the first `limit + 1` keys while tsetcd sorts all, so only the number of keys is compared.
  */
-function maskPartialSort(_name: string, step: Json): Json {
+function maskPartialSort(step: Json): Json {
   if (!isObject(step) || !isObject(step['request']) || !isObject(step['response'])) return step;
   const { sort_order: order = 'NONE', sort_target: target = 'KEY', limit } = step['request'];
   const { kvs, count } = step['response'];

@@ -54,10 +54,9 @@ export const protectionScenarios = {
     writer.isPaused = true;
     release.runsHooks = false;
     writePassword('\ufefftwo words\r\n');
-    await release.upgrade({ ...authValues, replicas: 1, disasterRecovery: { enabled: true } });
+    await release.upgrade({ ...authValues, replicas: 1 });
     await release.waitUntilReady();
     assert.equal(await isOpen(release), false);
-    assert.match(release.pod(0).log, /disasterRecovery.enabled: use backup.enabled/);
 
     // An unusable password keeps the new cluster from becoming ready, also after a restart.
     writePassword('');
