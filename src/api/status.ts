@@ -322,6 +322,12 @@ export const dataFilesMissingStatus: Status = {
 /** The refusal after which etcd's Go client repeats a write at its next endpoint. Source: `isSafeRetryMutableRPC`. */
 export const noConnectionStatus: Status = { code: Code.Unavailable, message: 'there is no connection available' };
 
+/** A gRPC proxy's answer to a call that returns all keys, which no namespace can confine. Specific to tsetcd. */
+export const wholeStoreRefusal: Status = {
+  code: Code.PermissionDenied,
+  message: 'a proxy with --namespace serves no snapshots or backups: connect to a member instead',
+};
+
 /**
  * `errors.damagedRow` for a transaction that ran into the corrupt key after its first write. All its writes take effect,
  * as on the other members. Specific to tsetcd.

@@ -1,9 +1,10 @@
 /**
  * Checks that the endpoints of a continuous backup serve the same keys as their snapshots contain. A gRPC proxy with a
- * namespace forwards the whole snapshot, but strips its prefix from the changes, which would then overwrite other keys.
+ * namespace strips its prefix from the changes, which would then overwrite other keys. etcd's proxy forwards the whole
+ * snapshot all the same, and tsetcd's refuses it.
  */
 import { Cluster, KV } from '../../api/gen/methods.ts';
-import { RpcError } from '../../api/status.ts';
+import { RpcError, wholeStoreRefusal } from '../../api/status.ts';
 import { asBuffer, latin1ToBytes } from '../../base/bytes.ts';
 import { DiskError, type DiskFile } from '../../base/disk.ts';
 import { OperationError } from '../../base/operation-error.ts';
@@ -23,22 +24,25 @@ import { compareKeySummaries, type KeySummary, SnapshotKeys } from './snapshot-k
 
 /** Ends the backup job. Its exit status keeps a service manager from restarting it with the same endpoints. */
 export class EndpointMismatch extends OperationError {
-  constructor(
-    endpoint: string,
-    revision: number,
-    { stored, served }: Readonly<Record<'stored' | 'served', KeySummary>>,
-  ) {
-    const describe = ({ count, first }: KeySummary): string =>
-      `${pluralizeCount(count, 'key')}${first === undefined ? '' : ` starting with ${quote(latin1ToBytes(first))}`}`;
+  constructor(evidence: string) {
     super(
       'invalidInput',
-      `the changes from ${endpoint} do not match the snapshot: at revision ${revision}, it serves ${describe(served)} where the snapshot has ${describe(stored)}. ` +
-        'It is probably a gRPC proxy with --namespace, and changes recorded through it would overwrite other keys. ' +
+      `${evidence} a gRPC proxy with --namespace, and changes recorded through it would overwrite other keys. ` +
         'Give a continuous backup the endpoints of members, or of a proxy without a namespace. If it has run through this one before, restore its earlier backups only with --backup=NAME, which omits the changes',
       { reason: 'endpointDoesNotMatchSnapshot' },
     );
   }
 }
+
+/** @throws EndpointMismatch if the error, or one of its causes, is a proxy's refusal of a snapshot */
+export function checkProxyRefusal(error: unknown): void {
+  if (error instanceof RpcError && error.status.message === wholeStoreRefusal.message)
+    throw new EndpointMismatch('the endpoint serves no snapshots. It is');
+  if (error instanceof Error) checkProxyRefusal(error.cause);
+}
+
+const describeKeys = ({ count, first }: KeySummary): string =>
+  `${pluralizeCount(count, 'key')}${first === undefined ? '' : ` starting with ${quote(latin1ToBytes(first))}`}`;
 
 export class EndpointCheck {
   readonly #cluster: ClusterAccess;
@@ -74,7 +78,9 @@ export class EndpointCheck {
       const served = await this.#fetchKeys(endpoint, { clusterId, revision, end: keys.end });
       const verdict = compareKeySummaries(stored, served);
       if (served !== undefined && verdict === 'different')
-        throw new EndpointMismatch(endpoint, revision, { stored, served });
+        throw new EndpointMismatch(
+          `the changes from ${endpoint} do not match the snapshot: at revision ${revision}, it serves ${describeKeys(served)} where the snapshot has ${describeKeys(stored)}. It is probably`,
+        );
       return verdict;
     });
     this.#hasMatched = (await Promise.all(verdicts)).includes('same');
@@ -100,6 +106,7 @@ export class EndpointCheck {
       );
       await this.checkSnapshot(context, seal?.reader(file) ?? file, taken);
     } catch (error) {
+      checkProxyRefusal(error);
       const expected = [RpcError, OperationError, DiskError, OfflineToolError];
       if (error instanceof EndpointMismatch || !(stop.aborted || expected.some((kind) => error instanceof kind)))
         throw error;

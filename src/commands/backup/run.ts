@@ -232,12 +232,13 @@ async function backUpContinuously(
   options: ServiceOptions,
   status: BackupJobStatus,
 ): Promise<boolean> {
-  const [{ runContinuousBackup }, { EndpointCheck }, { reportCommandError }, { RealClock }] = await Promise.all([
-    import('./continuous.ts'),
-    import('../../backup/continuous/endpoint-check.ts'),
-    import('../cli/errors/report-error.ts'),
-    import('../../host/real-clock.ts'),
-  ]);
+  const [{ runContinuousBackup }, { checkProxyRefusal, EndpointCheck }, { reportCommandError }, { RealClock }] =
+    await Promise.all([
+      import('./continuous.ts'),
+      import('../../backup/continuous/endpoint-check.ts'),
+      import('../cli/errors/report-error.ts'),
+      import('../../host/real-clock.ts'),
+    ]);
   const report = (error: unknown): void => {
     if (!(error instanceof OperationError)) throw error;
     status.failed();
@@ -263,6 +264,7 @@ async function backUpContinuously(
         endpointCheck,
         made: (manifest) => (base = manifest),
       }).catch((error: unknown) => {
+        checkProxyRefusal(error);
         if (base === undefined) throw error;
         report(error);
       });

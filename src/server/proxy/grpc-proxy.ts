@@ -1,7 +1,7 @@
 /** Assembles the gRPC proxy, with the members behind it and one port for clients. README.md explains the layers. */
 import { Election, Lock, Maintenance, type MethodDef } from '../../api/gen/methods.ts';
 import { Backup } from '../../api/gen/tsetcdpb.ts';
-import { Code, type Status } from '../../api/status.ts';
+import { wholeStoreRefusal } from '../../api/status.ts';
 import type { Timer } from '../../base/clock.ts';
 import { utf8Bytes } from '../../base/bytes.ts';
 import { Client } from '../../client/client.ts';
@@ -34,10 +34,6 @@ const revokeTimeoutMs = 3000;
 
 /** The methods that return the whole store, which no namespace can confine. */
 const wholeStoreMethods: ReadonlySet<object> = new Set([Maintenance.snapshot, Backup.changes]);
-const wholeStoreRefusal: Status = {
-  code: Code.PermissionDenied,
-  message: 'a proxy with --namespace serves no snapshots or backups: connect to a member instead',
-};
 
 export interface GrpcProxyOptions extends Omit<ClusterProxyOptions, 'upstream' | 'client'> {
   readonly client: ClientOptions & { readonly connect: ChannelFactory };
