@@ -98,7 +98,7 @@ async function checkByRestoring(copy: string, { revision, metric, readyz }: JobC
     readyz,
     verify: await findTime(/stored up to (\S+Z)/g, 'verify', '--max-age=1m'),
     list: await findTime(/\) to (\S+Z)/g, 'list'),
-    restore: await findTime(/(?: of|up to) (\d\S+Z)/g, 'restore', `--data-dir=${dataDir}`),
+    restore: await findTime(/(?: of|up to) (\d\S+Z)/g, 'restore', '--bump-revision=0', `--data-dir=${dataDir}`),
   };
   const member = await startSingleMember({ dataDir });
   const client = connect(member.endpoint);
