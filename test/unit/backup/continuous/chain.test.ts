@@ -245,6 +245,27 @@ it('pruneBackups counts removed segments even when it keeps every full backup', 
   expect([...storage.files.keys()].filter((name) => name.endsWith('.db'))).toHaveLength(3);
 });
 
+it('pruning says why it keeps the end of a chain that was not resumed', async () => {
+  const storage = new MemoryStorage('place', () => 0);
+  const [ended] = [-9, -8, -1, 0].map((days, i) => {
+    const timeMs = now + days * day;
+    const id = newBackupId(timeMs);
+    const name = backupDataFileName(id);
+    const fields = { clusterId: 'c', memberId: 'm', host: 'h', version: 'v', sha256: String(i), bytes: 1 };
+    const position = { time: new Date(timeMs).toISOString(), revision: 5 + 40 * i, line: i === 0 ? line : '11111111' };
+    storage.put(name, Buffer.from('x'));
+    storage.put(manifestFileName(id), encodeManifest({ ...fields, ...position, name }));
+    return name;
+  });
+  storage.put(file(6, 30, now - 9 * day).name, Buffer.from('x'));
+  const lines: string[] = [];
+  await pruneBackups(backups, storage, [{ unit: 'd', count: 2 }], { clusterId: '', report: (l) => lines.push(l) });
+  expect(lines.filter((l) => l.startsWith('kept'))).toEqual([
+    `kept ${ended} and its changes: they end a continuous backup that was not resumed\n`,
+  ]);
+  expect([...storage.files.keys()]).toContain(ended);
+});
+
 it('chain retention keeps the segments before the backup of a corrupt member', () => {
   const entries = [base('sound', 5, now), { ...base('corrupt', 20, now + day), corrupt: true }];
   const files = [file(6, 20, now + day - 1), file(21, 30, now + 9 * day), file(31, 40, now + 10 * day)];

@@ -1,6 +1,7 @@
 // Tests preallocating the next WAL segment: its growth, its handover, and cleanup.
 import { describe, expect, it } from 'vitest';
 import { type DiskFile } from '../../../../src/base/disk.ts';
+import type { Log } from '../../../../src/base/log.ts';
 import { WalSegmentPreallocator } from '../../../../src/server/wal/segment-preallocator.ts';
 import { dir, createMachine, type Machine } from './harness.ts';
 
@@ -120,6 +121,20 @@ describe('WalSegmentPreallocator', () => {
     await m.clock.run();
     expect(bytesOf(m, '1.tmp')).toBe(megabyte);
     await closed(m, spares);
+  });
+
+  it('blames the free space only if its directory exists', () => {
+    const { disk, options } = createMachine();
+    const causes: string[] = [];
+    const log: Log = { ...options.log, warn: (_, fields) => void causes.push(String(fields?.['error'])) };
+    const advance = (): void =>
+      new WalSegmentPreallocator({ disk, dir, log, segmentBytes, freeBytes: () => 0, reservedBytes: 0 }).advance(
+        segmentBytes,
+      );
+    advance();
+    disk.mkdir(dir, 0o700);
+    advance();
+    expect(causes).toEqual([`${dir} is missing`, `too little free space in ${dir}`]);
   });
 
   it('closes synchronously when it has preallocated nothing', () => {
