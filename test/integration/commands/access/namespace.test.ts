@@ -142,6 +142,24 @@ it.each([
   expect((await asRoot('role get spare').done).stdout).toBe('Role spare\nKV Read:\nKV Write:\n');
 });
 
+it.each(['read  --prefix', 'read a b', 'read shop/a --from-key'])(
+  'the grant that is advised for `%s` is accepted',
+  async (words) => {
+    const env = { ETCDCTL_NAMESPACE: 'shop/' };
+    const [, advised] = /`(.*)`/.exec((await asRoot(`role grant-permission spare ${words}`, env).done).stderr)!;
+    expect(await asRoot(`${advised} --dry-run`, env).done).toMatchObject({ code: 0, stderr: '' });
+  },
+);
+
+it.each(['shop', 'shop/'])(
+  'the prefix that `make-mirror --sync` advises for the namespace %s is accepted',
+  async (name) => {
+    const line = 'make-mirror $ENDPOINT --sync --dry-run';
+    const [, advised] = /give (--prefix .*)/.exec((await asRoot(line, { ETCDCTL_NAMESPACE: name }).done).stderr)!;
+    expect(await asRoot(`${line} ${advised!.replaceAll("'", '')}`).done).toMatchObject({ code: 0 });
+  },
+);
+
 it.each([
   'role grant-permission shop read shop/ --prefix --dry-run --namespace=shop/',
   'role grant-permission shop read shop/a shop/b --dry-run --namespace=shop/',
