@@ -11,6 +11,7 @@ start_all a b c
 stop a
 retry 'the last write' at b etcdctl put last write
 for name in b c; do stop $name KILL; done
+former=$(endpoints a b c)
 
 step 'choose the newest log'
 place a b c
@@ -27,7 +28,9 @@ mean "${names[0]}" "$(bootstrap_flags a b c)"
 ID=$(typed --yes | sed -n 's/.*member update \([0-9a-f]*\) .*/\1/p')
 serve 'server $FLAGS'
 healthy "$NAME"
-typed 'member update'
+env -u ETCDCTL_ENDPOINTS tsetcd context add former --endpoints "$former"
+TSETCD_CONTEXT=former typed 'member update'
+tsetcd context remove former
 
 step 'join the others'
 for name in "${names[@]:1}"; do

@@ -12,7 +12,8 @@ typed 'cert init'
 step 'three members'
 CLUSTER=$(cluster a b c)
 TOKEN=first
-ETCDCTL_ENDPOINTS=$(endpoints a b c)
+ENDPOINTS=$(endpoints a b c)
+ETCDCTL_ENDPOINTS=$ENDPOINTS
 configure() { mean "$1" && typed 'FLAGS="'; }
 for name in a b c; do
   configure "$name"
