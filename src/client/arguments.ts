@@ -5,8 +5,8 @@ import type { MessageInit } from '../api/proto-io.ts';
 import { prefixEnd, utf8Bytes, utf8Text } from '../base/bytes.ts';
 import type { CallOptions } from '../wire/channel.ts';
 import { callOptionSchema, validateOptions, type OptionSchema } from './known-options.ts';
-import { warnIgnored } from './checks/ignored-arguments.ts';
-import { describeType, typeTag } from './checks/warnings.ts';
+import { ignoredError } from './checks/ignored-arguments.ts';
+import { describeType, typeTag } from './checks/type-names.ts';
 
 /** A key or value. Strings are encoded as UTF-8. */
 export type Bytes = string | Uint8Array;
@@ -166,12 +166,12 @@ export const watchOptions = {
   ...spanOptions,
 } as const satisfies OptionSchema<WatchClientOptions>;
 
-/** Adds `prefix` to the options of the method `name`, and warns about what that drops. */
+/** Adds `prefix` to the options of the method `name`, and refuses what that would drop. @throws TypeError */
 export function withPrefixOption(options: GetOptions, name: string): GetOptions {
   if (typeof options === 'function' || typeTag(options).startsWith('Abort'))
-    warnIgnored(`the options, ${describeType(options)}`, `await client.${name}(prefix, { signal })`);
-  else if (options?.end !== undefined || options?.fromKey === true || options?.prefix === false)
-    warnIgnored('a key range in the options of a list', 'client.get(key, { end, fromKey })');
+    throw ignoredError(`the options, ${describeType(options)}`, `await client.${name}(prefix, { signal })`);
+  if (options?.end !== undefined || options?.fromKey === true || options?.prefix === false)
+    throw ignoredError('a key range in the options of a list', 'client.get(key, { end, fromKey })');
   return { ...options, prefix: true };
 }
 

@@ -12,13 +12,7 @@ import {
 import * as rpc from '../api/gen/methods.ts';
 import type { MessageInit } from '../api/proto-io.ts';
 import type { CallOptions } from '../wire/channel.ts';
-import type {
-  ClientDeleteResponse,
-  ClientGetResponse,
-  KeyValue,
-  ClientPutResponse,
-  ClientTxnResponse,
-} from './responses.ts';
+import type { ClientDeleteResponse, ClientGetResponse, KeyValue, ClientPutResponse } from './responses.ts';
 import { FailoverConnection } from './connection.ts';
 import { callOptionSchema, validateOptions } from './known-options.ts';
 import type { CallLayer } from './layers/layer.ts';
@@ -60,8 +54,9 @@ import {
 import { op, compare, Txn } from './txn.ts';
 import { formatJson, formatUpdatedJson } from './checks/json-values.ts';
 import { checkCallOptions, checkRequest, checkTxnArguments } from './checks/request-checks.ts';
-import { checkArgumentCount, usableOptions, warnIgnored } from './checks/ignored-arguments.ts';
-import { describeType } from './checks/warnings.ts';
+import { firstUnseenRevision, readsRange } from './watch-start.ts';
+import { checkArgumentCount, usableOptions, ignoredError } from './checks/ignored-arguments.ts';
+import { describeType } from './checks/type-names.ts';
 
 /** @throws SyntaxError */
 function parseJson<T>({ key, value }: KeyValue): T {
@@ -144,7 +139,10 @@ export class Client {
     this.#watches.observe(header.revision);
     if (fresh.length === 0 || cachedHeaders.has(header)) return answer;
     const mayBeOutdated = !needsLeader(method as rpc.MethodDef, request);
-    for (const watcher of fresh) watcher.startNoLaterThan(firstUnseenRevision(method.path, answer), mayBeOutdated);
+    for (const watcher of fresh)
+      // An outdated read of other keys says nothing about this watch, which would replay old events.
+      if (!mayBeOutdated || readsRange(method.path, request, watcher.request))
+        watcher.startNoLaterThan(firstUnseenRevision(method.path, answer), mayBeOutdated);
     return answer;
   };
 
@@ -466,7 +464,7 @@ export class Client {
     options = usableOptions(options, arguments, 1, 'client.watchRange(range, { startRevision })');
     validateOptions(options, watchRangeOptions, 'watchRange');
     if (range?.key === undefined || (!range.rangeEnd && ['end', 'range_end', 'prefix'].some((name) => name in range)))
-      warnIgnored(
+      throw ignoredError(
         'a range in another shape',
         'client.watchRange({ key, rangeEnd }) or client.watch(key, { prefix, end })',
       );
@@ -538,7 +536,7 @@ export class Client {
   keepLease(id: bigint, ttlSeconds: number): KeptLease {
     checkArgumentCount(arguments, 2, 'client.keepLease(id, ttlSeconds)');
     if (Number.isNaN(Number(ttlSeconds)))
-      warnIgnored(`the TTL, ${describeType(ttlSeconds)}`, 'client.keepLease(id, ttlSeconds)');
+      throw ignoredError(`the TTL, ${describeType(ttlSeconds)}`, 'client.keepLease(id, ttlSeconds)');
     return this.#leases.keep(leaseId(id), ttlSeconds);
   }
 
@@ -599,30 +597,5 @@ export class Client {
   [Symbol.asyncDispose](): Promise<void> {
     this.close();
     return Promise.resolve();
-  }
-}
-
-/**
- * Returns the first revision that the caller has not seen yet, judging by this response: for a read, the revision after
- * the one read; for a write, the revision written. Undefined if the response implies no revision.
- */
-function firstUnseenRevision(path: string, answer: unknown): number | undefined {
-  const { header, deleted, responses = [] } = answer as Partial<ClientDeleteResponse & ClientTxnResponse>;
-  if (header === undefined) return undefined;
-  const wrote = (op: Partial<ClientTxnResponse['responses'][number]>): boolean =>
-    op.responsePut !== undefined ||
-    (op.responseDeleteRange?.deleted ?? 0) > 0 ||
-    op.responseTxn?.responses.some(wrote) === true;
-  switch (path) {
-    case rpc.KV.put.path:
-      return header.revision;
-    case rpc.KV.deleteRange.path:
-      return deleted === 0 ? header.revision + 1 : header.revision;
-    case rpc.KV.txn.path:
-      return responses.some(wrote) ? header.revision : header.revision + 1;
-    case rpc.KV.range.path:
-      return header.revision + 1;
-    default:
-      return undefined;
   }
 }

@@ -7,7 +7,7 @@
  *   for await (const batch of client.watch('greeting')) …
  */
 import { Client } from './client.ts';
-import { type OptionSchema, validateOptions, warnOfInvalidOptions } from './known-options.ts';
+import { type OptionSchema, validateOptions, checkOptionNames } from './known-options.ts';
 import { resolveChannelTls, clientOptionSchema, type ClientOptions, type ConnectOptions } from './options.ts';
 import { type ClusterHealth, type HealthOptions, checkCluster } from './health/cluster-check.ts';
 import { chooseTransport } from './transports.ts';
@@ -63,7 +63,7 @@ export function clusterHealth(
   more: HealthOptions = {},
 ): Promise<ClusterHealth> {
   more = usableOptions(more, arguments, 1, 'clusterHealth(endpoints, { timeoutMs })');
-  warnOfInvalidOptions(more, healthOptionSchema, 'clusterHealth({ endpoints, tls }, { timeoutMs })');
+  checkOptionNames(more, healthOptionSchema, 'clusterHealth({ endpoints, tls }, { timeoutMs })');
   return checkCluster(resolveClientOptions(options), more);
 }
 

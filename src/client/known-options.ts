@@ -4,8 +4,8 @@
  */
 import { editDistance } from '../base/text/edit-distance.ts';
 import type { CallOptions } from '../wire/channel.ts';
-import { warnIgnored } from './checks/ignored-arguments.ts';
-import { describeType, typeTag } from './checks/warnings.ts';
+import { ignoredError } from './checks/ignored-arguments.ts';
+import { describeType, typeTag } from './checks/type-names.ts';
 
 /** The type that an option must have. `true`: anything but a promise or a Map. `any`: not checked here. */
 type OptionKind = true | 'any' | 'number' | 'boolean' | 'function' | 'signal';
@@ -54,7 +54,7 @@ export function validateOptions(options: object, known: KnownNames, what: string
       throw new TypeError(`${what} has no option ${JSON.stringify(name)}${hint(name, known)}`);
     const kind = known[name];
     if (kind === true && typeof value === 'object' && ['Promise', 'Map'].includes(typeTag(value)))
-      warnIgnored(
+      throw ignoredError(
         `the content of the option ${name}, ${describeType(value)}`,
         `{ ${name}: ${typeTag(value) === 'Map' ? 'Object.fromEntries(map)' : 'await promise'} }`,
       );
@@ -63,13 +63,13 @@ export function validateOptions(options: object, known: KnownNames, what: string
   }
 }
 
-/** For functions that accept any options: warns about those that have no effect. */
-export function warnOfInvalidOptions(options: object, known: KnownNames, form: string): void {
-  if (!['Object', 'Null'].includes(typeTag(options))) return warnIgnored(`the options, ${describeType(options)}`, form);
+/** For functions that accept any options: refuses those that have no effect. @throws TypeError */
+export function checkOptionNames(options: object, known: KnownNames, form: string): void {
+  if (!['Object', 'Null'].includes(typeTag(options))) throw ignoredError(`the options, ${describeType(options)}`, form);
   const names = Object.entries(options ?? {}).filter(
     ([name, value]) => value !== undefined && !Object.hasOwn(known, name),
   );
-  if (names.length > 0) warnIgnored('an unknown option', form);
+  if (names.length > 0) throw ignoredError('an unknown option', form);
 }
 
 const kindDescriptions = {

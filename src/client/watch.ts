@@ -141,6 +141,8 @@ export class WatchClient {
   #opening = false;
   #pause = resumeMs;
   #refusals = 0;
+  /** The endpoints that have answered with a web page since the last confirmed watch. */
+  readonly #webPages = new Set<string>();
   readonly #seen: { revision: number };
   readonly #abort = new AbortController();
 
@@ -489,6 +491,7 @@ export class WatchClient {
     }
     this.#pause = resumeMs;
     this.#refusals = 0;
+    this.#webPages.clear();
     this.#denied.delete(watcher);
     if (watcher.ended) {
       this.#stream?.send({ cancelRequest: { watchId: m.watchId } });
@@ -603,10 +606,14 @@ export class WatchClient {
     const leaderless = etcdErrorName(status) === 'noLeader';
     const wanted = this.#options.signal?.aborted !== true && (!leaderless || this.#movesOn);
     const retry = stale || (recovery === 'retry' && wanted);
+    const isWebPage = isWebPageStatus(status);
+    if (isWebPage) this.#webPages.add(slot.endpoint.text);
+    // A web page answers a mistaken endpoint forever. For an established watch, it is a proxy's passing state.
+    const isMistaken = isWebPage && this.#webPages.size >= new Set(this.#connection.endpoints).size;
+    if (isMistaken) this.#webPages.clear();
     for (const w of [...this.#watchers]) {
       w.interrupted();
-      // A web page answers a mistaken endpoint forever. For an established watch, it is a proxy's passing state.
-      if (!retry || (!w.confirmed && isWebPageStatus(status))) {
+      if (!retry || (!w.confirmed && isMistaken)) {
         this.#watchers.delete(w);
         w.end(error);
       }

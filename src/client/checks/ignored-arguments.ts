@@ -1,28 +1,28 @@
 /**
- * Warns about arguments that have no effect, which plain JavaScript can pass. The call keeps its result. Public
+ * Refuses arguments that would have no effect, which plain JavaScript can pass. Public
  * functions pass their `arguments`, since a rest parameter would change their types.
  *
  * A `form` is an example of the right call, such as `client.put(key, value, { ttl, lease })`.
  */
-import { describeType, typeTag, warnOnce } from './warnings.ts';
+import { describeType, typeTag } from './type-names.ts';
 
-export function warnIgnored(what: string, form: string): void {
-  warnOnce('TSETCD_IGNORED_ARGUMENT', `tsetcd ignored ${what}; write ${form}`);
-}
+export const ignoredError = (what: string, form: string): TypeError =>
+  new TypeError(`tsetcd cannot use ${what}; write ${form}`);
 
-/** Warns if a function with `count` parameters got more arguments. */
+/** @throws TypeError if a function with `count` parameters got more arguments */
 export function checkArgumentCount(args: ArrayLike<unknown>, count: number, form: string): void {
   for (let i = count; i < args.length; i++) {
     const value = args[i];
     // A function without parameters often serves as a listener, and then gets an event or the name of a signal.
     if (count === 0 && typeof value !== 'function' && (value as object | null)?.constructor !== Object) continue;
-    if (value !== undefined && value !== null) return warnOfArgument(args, i, form);
+    if (value !== undefined && value !== null) return refuseArgument(args, i, form);
   }
 }
 
 /**
  * Checks the arguments of a function whose last parameter, at `index`, takes options.
- * @returns the options, or none in place of an ignored value, so that inner calls do not warn again
+ * @returns the options, or none in place of `false` or a callback's index
+ * @throws TypeError
  */
 export function usableOptions<T extends object>(options: T, args: ArrayLike<unknown>, index: number, form: string): T {
   if (options?.constructor === Object || !isIgnoredAsOptions(options)) {
@@ -31,7 +31,7 @@ export function usableOptions<T extends object>(options: T, args: ArrayLike<unkn
   }
   // `condition && { … }` is a common way to pass no options.
   if ([false, 0n].includes(options as never)) checkArgumentCount(args, index + 1, form);
-  else warnOfArgument(args, index, form);
+  else refuseArgument(args, index, form);
   return {} as T;
 }
 
@@ -42,9 +42,9 @@ function isIgnoredAsOptions(value: unknown): boolean {
   return value !== null && typeTag(value) !== 'Object';
 }
 
-function warnOfArgument(args: ArrayLike<unknown>, index: number, form: string): void {
+function refuseArgument(args: ArrayLike<unknown>, index: number, form: string): void {
   if (isCollectionCallback(args) || isRunningIndex(args[index], form)) return;
-  warnIgnored(`argument ${index + 1}, ${describeType(args[index])}`, form);
+  throw ignoredError(`argument ${index + 1}, ${describeType(args[index])}`, form);
 }
 
 /** Whether the arguments end with an element, its index and its collection, as in `keys.map(getText)`. */
@@ -61,7 +61,9 @@ const nextIndexes = new Map<string, number>();
 
 /** `Array.from(keys, getText)` passes only an index. Unlike a TTL or a timeout, it counts up from 0. */
 function isRunningIndex(value: unknown, form: string): boolean {
+  // `put(key, value, 0)` must not make a later TTL look like an index.
+  if (form.startsWith('client.put')) return false;
   const next = nextIndexes.get(form) ?? 0;
   if (value === next) nextIndexes.set(form, next + 1);
-  return typeof value === 'number' && value <= next;
+  return Number.isInteger(value) && (value as number) >= 0 && (value as number) <= next;
 }

@@ -49,8 +49,8 @@ export function pairNumbers(original: Buffer, updated: Buffer, onPair: OnPair): 
   pairValues(new Cursor(original), new Cursor(updated), { onPair }, 0);
 }
 
-/** Returns `updated` with the original digits of each number whose value is the same, and is not in `excluded`. */
-export function copyDigits(original: Buffer, updated: Buffer, excluded: ReadonlySet<number>): string {
+/** Returns `updated` with the original digits of each number whose value is the same. */
+export function copyDigits(original: Buffer, updated: Buffer): string {
   const out = { bytes: Buffer.allocUnsafe(original.length + updated.length), length: 0 };
   const append = (bytes: Buffer, from: number, to: number): void => {
     // For such short pieces, a loop is faster than `copy`.
@@ -58,7 +58,7 @@ export function copyDigits(original: Buffer, updated: Buffer, excluded: Readonly
   };
   let read = 0;
   const onPair: OnPair = (before, after) => {
-    if (!hasSameValue(before, after) || (excluded.size > 0 && excluded.has(Number(tokenText(after))))) return;
+    if (!hasSameValue(before, after)) return;
     append(updated, read, after.from);
     append(original, before.from, before.at);
     read = after.at;
@@ -68,12 +68,7 @@ export function copyDigits(original: Buffer, updated: Buffer, excluded: Readonly
     out.length = copyEqualElements(before, after, out.bytes, out.length);
     read = after.at;
   };
-  pairValues(
-    new Cursor(original),
-    new Cursor(updated),
-    { onPair, skipElements: excluded.size > 0 ? undefined : skipElements },
-    0,
-  );
+  pairValues(new Cursor(original), new Cursor(updated), { onPair, skipElements }, 0);
   append(updated, read, updated.length);
   return out.bytes.toString('utf8', 0, out.length);
 }

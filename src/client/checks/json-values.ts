@@ -1,9 +1,8 @@
-/** Writes values as JSON, and keeps or reports what `JSON.parse` and `JSON.stringify` would lose. */
+/** Writes values as JSON, and keeps or refuses what `JSON.parse` and `JSON.stringify` would lose. */
 import { type Bytes, keyDisplayName } from '../arguments.ts';
 import { copyDigits, hasSameValue, pairNumbers, tokenText } from './json-number-pairs.ts';
-import { describeType, typeTag, warnOnce } from './warnings.ts';
+import { describeType, typeTag } from './type-names.ts';
 
-const warningCode = 'TSETCD_JSON_DATA_LOSS';
 const conversions: Readonly<Record<string, string>> = {
   Map: 'Object.fromEntries(map)',
   Set: '[...set]',
@@ -11,30 +10,36 @@ const conversions: Readonly<Record<string, string>> = {
 };
 
 /**
- * @param what  the calling function, for a warning
+ * @param what  the calling function, for an error
  * @throws TypeError
  */
 export function formatJson(key: Bytes, value: unknown, what: string): string {
   const text = JSON.stringify(value) as string | undefined;
   if (text === undefined) throw new TypeError(`JSON cannot hold the value of ${keyDisplayName(key)}: ${typeof value}`);
   // A replacer is several times slower, so use one only if something may be lost.
-  if (text.includes('{}')) warnOfEmptiedObjects(key, value, what);
+  if (text.includes('{}') || (text.includes('null') && hasNonFiniteNumber(value))) checkJsonValue(key, value, what);
   return text;
 }
 
-/** Warns if the value contains a Map, a Set, a promise or another built-in object that JSON writes as `{}`. */
-export function warnOfEmptiedObjects(key: Bytes, value: unknown, what: string): void {
+function hasNonFiniteNumber(value: unknown): boolean {
+  if (typeof value !== 'object' || value === null) return typeof value === 'number' && !Number.isFinite(value);
+  return !('toJSON' in value) && (Array.isArray(value) ? value : Object.values(value)).some(hasNonFiniteNumber);
+}
+
+/**
+ * @throws TypeError if the value contains a Map, a Set, a promise or another built-in object that JSON writes as `{}`, or
+ * a number that it writes as `null`
+ */
+export function checkJsonValue(key: Bytes, value: unknown, what: string): void {
+  const refuse = (part: string, remedy: string): never => {
+    throw new TypeError(`${what} cannot store ${part} as JSON in ${keyDisplayName(key)}; write ${remedy}`);
+  };
   JSON.stringify(value, (_, part: unknown) => {
+    if (typeof part === 'number' && !Number.isFinite(part)) refuse(String(part), 'null or a string');
     if (typeof part !== 'object' || part === null || Array.isArray(part)) return part;
     const tag = typeTag(part);
-    if (tag !== 'Object' && JSON.stringify(part) === '{}') {
-      const remedy = conversions[tag] ?? 'a plain object or an array';
-      warnOnce(
-        warningCode,
-        `${what} stores ${describeType(part)} as {} in ${keyDisplayName(key)}; write ${remedy}`,
-        `${what} ${tag}`,
-      );
-    }
+    if (tag !== 'Object' && JSON.stringify(part) === '{}')
+      refuse(describeType(part), conversions[tag] ?? 'a plain object or an array');
     return part;
   });
 }
@@ -79,45 +84,32 @@ const mayBeRounded = (text: string): boolean =>
   (eightDigits.test(text) && /[\d.]{16}/.test(text)) || /\d[eE][+-]?\d\d\d/.test(text);
 
 function restoreDigits(key: Bytes, original: string, updated: string): string {
-  const ambiguous = mayBeRounded(original) ? findAmbiguousValues(key, original, updated) : [];
-  return copyDigits(Buffer.from(original), Buffer.from(updated), new Set(ambiguous));
+  if (mayBeRounded(original)) checkRoundedNumbers(key, original, updated);
+  return copyDigits(Buffer.from(original), Buffer.from(updated));
 }
 
-/**
- * Finds the values whose digits cannot be restored: several numbers round to them and one is gone, so the others may
- * have taken its place. Warns if a rounded number may have moved, since nothing shows where it came from.
- */
-function findAmbiguousValues(key: Bytes, original: string, updated: string): number[] {
+/** @throws TypeError if a rounded number may have moved, since nothing shows which digits it had */
+function checkRoundedNumbers(key: Bytes, original: string, updated: string): void {
   const numbers = listNumbers(original);
   const rounded = new Map(
-    numbers
-      .filter(isRounded)
-      .map((digits) => [Number(digits), { spellings: new Set<string>(), before: 0, after: 0, kept: 0 }]),
+    numbers.filter(isRounded).map((digits) => [Number(digits), { spellings: new Set<string>(), after: 0, kept: 0 }]),
   );
-  if (rounded.size === 0) return [];
+  if (rounded.size === 0) return;
   const count = (digits: string, where: 'before' | 'after' | 'kept'): void => {
     const uses = rounded.get(Number(digits));
     if (uses === undefined) return;
-    uses[where]++;
     if (where === 'before') uses.spellings.add(digits);
+    else uses[where]++;
   };
   for (const digits of numbers) count(digits, 'before');
   for (const digits of listNumbers(updated)) count(digits, 'after');
   pairNumbers(Buffer.from(original), Buffer.from(updated), (before, after) => {
     if (hasSameValue(before, after)) count(tokenText(after), 'kept');
   });
-  const all = [...rounded];
-  if (
-    all.some(
-      ([value, { spellings, after, kept }]) => !Number.isFinite(value) || after > (spellings.size > 1 ? 0 : kept),
-    )
-  )
-    warnOnce(
-      warningCode,
-      `updateJson may change a number in ${keyDisplayName(key)} that JavaScript cannot hold exactly; store it as a string, or edit the text with update`,
-      'updateJson number',
+  if ([...rounded.values()].some(({ spellings, after, kept }) => after > (spellings.size > 1 ? 0 : kept)))
+    throw new TypeError(
+      `updateJson could change a number in ${keyDisplayName(key)} that JavaScript cannot hold exactly; store it as a string, or edit the text with update`,
     );
-  return all.flatMap(([value, { spellings, before, kept }]) => (spellings.size > 1 && kept < before ? value : []));
 }
 
 const listNumbers = (text: string): string[] =>

@@ -4,9 +4,9 @@
  */
 import { Compare, type RequestOp } from '../../api/gen/etcdserverpb.ts';
 import { KV, type MethodDef } from '../../api/gen/methods.ts';
-import { checkArgumentCount, usableOptions, warnIgnored } from './ignored-arguments.ts';
-import { callOptionSchema, warnOfInvalidOptions } from '../known-options.ts';
-import { describeType, typeTag } from './warnings.ts';
+import { checkArgumentCount, usableOptions, ignoredError } from './ignored-arguments.ts';
+import { callOptionSchema, checkOptionNames } from '../known-options.ts';
+import { describeType, typeTag } from './type-names.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 type Codec = { create(): unknown };
@@ -108,20 +108,21 @@ export function checkTxnArguments(args: ArrayLike<unknown>): void {
 export function checkCallOptions(given: object, args: ArrayLike<unknown>): void {
   const options = usableOptions(given, args, 2, callForm);
   if (!isMessage(options) || 'timeout' in options || 'deadline' in options)
-    warnOfInvalidOptions(options, callOptionSchema, callForm);
+    checkOptionNames(options, callOptionSchema, callForm);
 }
 
-/** Checks the request of `client.call`. @throws TypeError for a transaction */
+/** Checks the request of `client.call`. @throws TypeError */
 export function checkRequest(method: MethodDef, request: unknown): void {
   if (method.path === KV.txn.path) checkTxnRequest(request);
   if (!isMessage(request)) {
-    if (request !== undefined && request !== null) warnIgnored(`the request, ${describeType(request)}`, callForm);
+    if (request !== undefined && request !== null)
+      throw ignoredError(`the request, ${describeType(request)}`, callForm);
     return;
   }
   const dropped = findDroppedField(method.request, request);
   if (dropped === undefined) return;
   const fields = [...fieldNames(method.request)].join(', ');
-  warnIgnored(`the field ${dropped} of a ${method.name} request`, `client.call(method, { ${fields} }, options)`);
+  throw ignoredError(`the field ${dropped} of a ${method.name} request`, `client.call(method, { ${fields} }, options)`);
 }
 
 const knownFields = new WeakMap<Codec, ReadonlySet<string>>();

@@ -7,7 +7,7 @@ import { callOptionSchema, validateOptions, type OptionSchema } from '../known-o
 import { recoverLostResponse, sendRepeatable } from '../outage.ts';
 import type { KeptLease } from '../lease.ts';
 import { checkArgumentCount, usableOptions } from '../checks/ignored-arguments.ts';
-import { typeTag } from '../checks/warnings.ts';
+import { typeTag } from '../checks/type-names.ts';
 
 /** Default TTL of a session, as in etcd's clients. */
 const sessionTtlSeconds = 60;

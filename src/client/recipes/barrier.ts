@@ -12,8 +12,8 @@ import { withSharedTimeout } from '../timers.ts';
 import { sendRepeatable } from '../outage.ts';
 import { compare, op } from '../txn.ts';
 import { waitForState } from '../range-follower.ts';
-import { checkArgumentCount, usableOptions, warnIgnored } from '../checks/ignored-arguments.ts';
-import { describeType, typeTag } from '../checks/warnings.ts';
+import { checkArgumentCount, usableOptions, ignoredError } from '../checks/ignored-arguments.ts';
+import { describeType } from '../checks/type-names.ts';
 
 /** A hold that is bound to a session. */
 interface Hold {
@@ -52,10 +52,9 @@ export class Barrier {
   async hold(options: CallOptions & { readonly session?: Session | undefined } = {}): Promise<void> {
     options = usableOptions(options, arguments, 0, 'barrier.hold({ session })');
     validateOptions(options, { ...callOptionSchema, session: 'any' }, 'hold');
-    // Reading `lease` of a session's promise would warn a second time.
-    const lease = typeTag(options.session) === 'Promise' ? undefined : options.session?.lease;
+    const lease = options.session?.lease;
     if (options.session && lease === undefined)
-      warnIgnored(
+      throw ignoredError(
         `the session, ${describeType(options.session)}`,
         'barrier.hold({ session: await Session.create(client) })',
       );

@@ -8,8 +8,8 @@ import { checkClient, type Client } from '../client.ts';
 import { type ServiceEndpoint, watchService } from './services.ts';
 import { clientClosedError } from '../errors.ts';
 import { pauseBeforeRetry } from '../outage.ts';
-import { checkArgumentCount, warnIgnored } from '../checks/ignored-arguments.ts';
-import { describeType } from '../checks/warnings.ts';
+import { checkArgumentCount, ignoredError } from '../checks/ignored-arguments.ts';
+import { describeType } from '../checks/type-names.ts';
 
 /** Pause before the next attempt when no member answered, ms. */
 const retryDelayMs = 1000;
@@ -61,7 +61,7 @@ export function registerGrpcResolver(grpc: GrpcModule, client: Client, scheme = 
   checkArgumentCount(arguments, 3, 'registerGrpcResolver(grpc, client, scheme)');
   checkClient(client, 'registerGrpcResolver');
   if (typeof scheme !== 'string')
-    warnIgnored(`the scheme, ${describeType(scheme)}`, "registerGrpcResolver(grpc, client, 'etcd')");
+    throw ignoredError(`the scheme, ${describeType(scheme)}`, "registerGrpcResolver(grpc, client, 'etcd')");
   class EtcdResolver {
     readonly #service: string;
     readonly #listener: Listener;

@@ -13,7 +13,7 @@ import { keepKeys } from './keep-key.ts';
 import { keyWithPrefix } from './keys.ts';
 import type { View, ViewOptions } from '../view/view.ts';
 import { decideRecovery } from '../retry.ts';
-import { warnOfEmptiedObjects } from '../checks/json-values.ts';
+import { checkJsonValue } from '../checks/json-values.ts';
 import { usableOptions } from '../checks/ignored-arguments.ts';
 
 /** How long an endpoint stays registered after its process crashes, in seconds. */
@@ -68,7 +68,7 @@ export async function registerService(
   const key = keyWithPrefix(service, `/${address}`);
   const { metadata, signal } = options;
   const ttlSeconds = options.ttlSeconds ?? ttlSecondsDefault;
-  warnOfEmptiedObjects(key, metadata, 'registerService');
+  checkJsonValue(key, metadata, 'registerService');
   const kept = await keepKeys(client, [{ key, value: formatEndpoint(address, metadata) }], { ttlSeconds, signal });
   return { close: () => kept.close(), [Symbol.asyncDispose]: () => kept.close() };
 }

@@ -30,7 +30,7 @@ import { recoverLostResponse, retryDuringOutage } from '../outage.ts';
 import { decidePosition, ignoreRefusal, type SubscriberKeys, SubscriberPosition } from './topic-position.ts';
 import { RangeFollower } from '../range-follower.ts';
 import { readCurrentKey } from '../pages.ts';
-import { checkArgumentCount, usableOptions, warnIgnored } from '../checks/ignored-arguments.ts';
+import { checkArgumentCount, usableOptions, ignoredError } from '../checks/ignored-arguments.ts';
 
 /** Messages that `trim` deletes in one transaction; members accept 128 operations, and `withLeasing` needs half. */
 const trimBatch = 64;
@@ -95,7 +95,7 @@ export class Topic {
     validateOptions(options, subscribeOptions, 'subscribe');
     if (typeof subscriber !== 'string' || subscriber === '') throw new TypeError('a subscriber needs a name');
     if (!['now', 'oldest'].includes(options.from ?? 'now'))
-      warnIgnored('the option from', "topic.subscribe(name, { from: 'oldest' }), or 'now'");
+      throw ignoredError('the option from', "topic.subscribe(name, { from: 'oldest' }), or 'now'");
     return interruptibleGenerator(options.signal, (signal) => this.#follow(subscriber, options.from ?? 'now', signal));
   }
 

@@ -1,12 +1,11 @@
-// Calls every public function with invalid arguments that TypeScript would reject. Each mistake must be reported.
+// Calls every public function with invalid arguments that TypeScript would reject. Each mistake must be a TypeError.
 import { types } from 'node:util';
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import * as lib from '../../../src/client/index.ts';
 import { memberForAll } from '../../support/member-hooks.ts';
 
 const { compare, op, rpc } = lib;
 let client: lib.Client;
-let warnings: string[];
 /** The objects whose methods are tested, by their name in `table`. Their client is closed, so that no call blocks. */
 let owners: Record<string, object>;
 let closed: lib.Client;
@@ -47,11 +46,6 @@ memberForAll(async (member) => {
   };
   closed.close();
 });
-beforeEach(() => {
-  warnings = [];
-  vi.spyOn(process, 'emitWarning').mockImplementation((message) => void warnings.push(String(message)));
-});
-afterEach(() => vi.restoreAllMocks());
 
 /** A placeholder that marks the position of the options argument in `table`. */
 const options = {};
@@ -134,23 +128,20 @@ async function findTypeError(call: () => unknown): Promise<TypeError | undefined
   return undefined;
 }
 
-it.each(rows)('%s.%s reports each argument that it cannot use', async (owner, name, getArguments) => {
+it.each(rows)('%s.%s refuses each argument that it cannot use', async (owner, name, getArguments) => {
   const call = (...args: unknown[]) =>
     findTypeError(() => (/^[A-Z]/.test(name) ? new lib[name](...args) : owners[owner][name](...args)));
   const valid = getArguments();
   const required = valid.filter((argument) => argument !== options);
   const usualError = await call(...valid);
-  if (required.length > 0) await call(...required, 0, required.slice(-1));
+  if (required.length > 0)
+    expect(await call(...required, 0, required.slice(-1)), 'as the callback of map').toEqual(usualError);
   // `0n` must be accepted as options, since `kv.lease && { lease: kv.lease }` yields it for a key without a lease.
-  if (valid.includes(options)) await call(...required, 0n);
-  expect(warnings, 'valid calls, also as the callback of map').toEqual([]);
+  if (valid.includes(options)) expect(await call(...required, 0n)).toEqual(usualError);
 
   const misplaced = valid.includes(options) ? [5000, 7n, true, later(), new Map()] : [];
-  for (const args of [[...valid, { timeoutMs: 1 }], ...misplaced.map((slip) => [...required, slip])]) {
-    expect(await call(...args)).toEqual(usualError);
-    await call(...args);
-    expect(warnings.splice(0), String(args.at(-1))).toEqual([expect.stringContaining(`${name}(`)]);
-  }
+  for (const args of [[...valid, { timeoutMs: 1 }], ...misplaced.map((slip) => [...required, slip])])
+    expect((await call(...args))?.message, String(args.at(-1))).toContain(`${name}(`);
 
   const others = [
     [...valid, work],
@@ -158,10 +149,7 @@ it.each(rows)('%s.%s reports each argument that it cannot use', async (owner, na
       ? [work, 'text', AbortSignal.abort(), { timeout: 1 }].map((slip) => [...required, slip])
       : []),
   ];
-  for (const args of others) {
-    const error = await call(...args);
-    expect(warnings.splice(0).length > 0 || error !== undefined, String(args.at(-1))).toBe(true);
-  }
+  for (const args of others) expect(await call(...args), String(args.at(-1))).toBeDefined();
 });
 
 it('the table has every exported function and method', () => {
@@ -224,7 +212,6 @@ describe.each(['', 'team/'])('a transaction in the namespace "%s"', (prefix) => 
       .if({ key, target: 'Create', result: 'Equal', createRevision: 0 }, { key, target: 1, create_revision: 0 })
       .then({ requestTxn: { success: [{ requestRange: { key }, requestPut: undefined }] } });
     expect((await txn.commit()).succeeded).toBe(true);
-    expect(warnings).toEqual([]);
   });
 });
 
@@ -247,9 +234,8 @@ it.each<[string, string, () => unknown]>([
     () => new lib.Topic(client, 'a').subscribe('me', { from: 'earliest' }),
   ],
   ['options for a put in stm', 'put(', () => lib.stm(client, async (view) => view.put('a', '1', { ttl: 60 }))],
-])('%s causes one warning with the right form', async (_, form, slip) => {
-  await slip();
-  expect(warnings).toEqual([expect.stringContaining(form)]);
+])('%s is a TypeError that shows the right form', async (_, form, slip) => {
+  expect((await findTypeError(slip))?.message).toContain(form);
 });
 
 it.each<[string, () => unknown]>([
@@ -264,6 +250,11 @@ it.each<[string, () => unknown]>([
   ['the promise of a service name', () => lib.listService(client, later('a'))],
 ])('%s is a TypeError', async (_, slip) => {
   expect(await findTypeError(slip)).toBeDefined();
+});
+
+it('put with a bare TTL stores nothing, whatever came before', async () => {
+  for (const ttl of [0, 1, 60]) await expect(client.put('code', '1234', ttl)).rejects.toThrow('{ ttl, lease }');
+  expect(await client.getOne('code')).toBeUndefined();
 });
 
 it('the in operator tells a session, a kept lease and a granted one apart', async () => {
@@ -284,7 +275,7 @@ it('no object has a proxy in its prototype chain', () => {
   expect(Object.keys(owners).filter((name) => hasProxy(owners[name]))).toEqual([]);
 });
 
-it('common idioms stay silent', async () => {
+it('common idioms are accepted', async () => {
   const [keys, getText] = [['x', 'y', 'z'], client.getText.bind(client)];
   for (const name of keys) await client.put(name, name, keys.length > 5 && { ttl: 60 });
   expect(await Promise.all(keys.map(getText))).toEqual(keys);
@@ -299,5 +290,4 @@ it('common idioms stay silent', async () => {
   await client.call(rpc.Lease.leaseRevoke, lease);
   closed.close('SIGINT', 2);
   closed.close(new Event('abort'));
-  expect(warnings).toEqual([]);
 });

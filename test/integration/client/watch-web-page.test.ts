@@ -24,24 +24,42 @@ function confirmAndEnd(stream) {
 
 describe.each(['grpc-js', 'builtin'] as const)('a watch on the %s transport', (transport) => {
   /** Each watch stream gets the next answer, and then the last one again. */
-  async function watchAt(...answers) {
-    const seen = { streams: 0, error: undefined };
+  async function serve(seen, answers) {
     const server = createServer().on('stream', (stream, headers) => {
       stream.on('error', () => {});
       if (headers[':path'] !== Watch.watch.path) return reset(stream);
       answers[Math.min(seen.streams++, answers.length - 1)](stream);
     });
     await once(server.listen(0, '127.0.0.1'), 'listening');
-    const client = connect({ transport, endpoints: `127.0.0.1:${server.address().port}`, reachTimeoutMs: 60_000 });
-    onTestFinished(() => {
-      client.close();
-      server.close();
-    });
+    onTestFinished(() => void server.close());
+    return `127.0.0.1:${server.address().port}`;
+  }
+
+  function open(...endpoints) {
+    const client = connect({ transport, endpoints, reachTimeoutMs: 60_000 });
+    onTestFinished(() => client.close());
+    return client;
+  }
+
+  async function watchAt(...answers) {
+    const seen = { streams: 0, error: undefined };
+    const client = open(await serve(seen, answers));
     void (async () => {
       for await (const _ of client.watch('k'));
     })().catch((error) => (seen.error = error));
     return seen;
   }
+
+  it('moves on from an endpoint that answers with a web page, and fails only if all do', async () => {
+    const seen = { streams: 0 };
+    const pages = [await serve(seen, [page(200, '<html>')]), await serve(seen, [page(302)])];
+    const working = await serve({ streams: 0 }, [confirmAndEnd]);
+    await until('a watch that begins at a web page', async () => {
+      await open(...pages, working).watch('k').ready;
+      return seen.streams > 0;
+    });
+    await expect(open(...pages).watch('k').ready).rejects.toThrow('unexpected');
+  });
 
   it.each([
     ['a redirect', page(301, '<html>Moved</html>'), 'unexpected HTTP status code received from server: 301'],

@@ -17,6 +17,25 @@ memberForEach((member) => (client = member.client));
 const keys = async (prefix: string): Promise<string[]> =>
   (await client.get(prefix, { prefix: true })).kvs.map((kv) => utf8Text(kv.key));
 
+it.each([Queue, PriorityQueue])('%o leaves settings and nested queues alone', async (Kind) => {
+  const session = await Session.create(client);
+  const enqueue = (name: string, text: string) =>
+    Kind === Queue ? new Queue(client, name).enqueue(text) : new PriorityQueue(client, name).enqueue(text, 1);
+  for (const name of ['config', '0-notes', '00000/x']) await client.put(`jobs/${name}`, 'setting');
+  for (const name of ['jobs/failed', 'jobs/taken', ...Array(40).fill('jobs/0')]) await enqueue(name, 'nested');
+  await new Kind(client, 'jobs/taken').take(session);
+  const foreign = await keys('jobs/');
+  const queue = new Kind(client, 'jobs');
+  const waiting = queue.take(session);
+  for (const text of ['first', 'second']) await enqueue('jobs', text);
+  const item = await waiting;
+  expect([item.text, (await queue.dequeue()).text]).toEqual(['first', 'second']);
+  await item.putBack();
+  expect((await queue.dequeue()).text).toBe('first');
+  expect(await keys('jobs/')).toEqual(foreign);
+  await session.close();
+});
+
 describe('Queue', () => {
   it('delivers each item to exactly one consumer, and blocks while empty', async () => {
     const queue = new Queue(client, 'q');

@@ -104,8 +104,26 @@ describe('a new watch', () => {
     expect(await watchAround(proxied, () => proxied.get('settings', { serializable: true }))).toBe('commands/new');
   });
 
-  it('misses no change after a serializable read', async () => {
-    const read = () => client.get('settings', { serializable: true }).then(() => putAsOtherClient('commands/between'));
+  it.each([
+    ['range', (c: lib.Client) => c.get('settings', { serializable: true })],
+    [
+      'transaction',
+      (c: lib.Client) =>
+        c
+          .txn()
+          .then(lib.op.get('settings', { serializable: true }))
+          .commit(),
+    ],
+  ])('of an idle client does not replay the past after an outdated %s of other keys', async (_, read) => {
+    const outdated = await read(client);
+    await putAsOtherClient('commands/old');
+    vi.spyOn(client.connection, 'call').mockResolvedValueOnce(outdated);
+    expect(await watchAround(client, () => read(client))).toBe('commands/new');
+  });
+
+  it('misses no change after a serializable read of a watched key', async () => {
+    const read = () =>
+      client.get('commands/a', { serializable: true }).then(() => putAsOtherClient('commands/between'));
     expect(await watchAround(client, read)).toBe('commands/between');
   });
 
@@ -116,7 +134,8 @@ describe('a new watch', () => {
     await client.connection.call(lib.rpc.KV.compact, { revision: header.revision, physical: true });
     vi.spyOn(client.connection, 'call').mockResolvedValueOnce(outdated);
     const skipCompacted = vi.spyOn(Watcher.prototype, 'skipCompacted');
-    const read = () => client.get('settings', { serializable: true }).then(() => putAsOtherClient('commands/between'));
+    const read = () =>
+      client.get('commands/a', { serializable: true }).then(() => putAsOtherClient('commands/between'));
     expect(await watchAround(client, read)).toBe('commands/between');
     // Behind etcd's proxy, a request for the compacted revision would end other clients' watches.
     expect(skipCompacted).not.toHaveBeenCalled();

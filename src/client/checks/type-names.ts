@@ -1,14 +1,4 @@
-/** Process warnings about mistakes in the calling program. */
-
-/** Its size is bounded, since a topic never contains the program's data. */
-const warnedTopics = new Set<string>();
-
-/** Emits a warning, unless this process has already emitted one on the topic. */
-export function warnOnce(code: string, message: string, topic = message): void {
-  if (warnedTopics.has(topic)) return;
-  warnedTopics.add(topic);
-  process.emitWarning(message, { code });
-}
+/** Names the types of values, for errors about mistakes in the calling program. */
 
 /** The built-in type of a value, such as `Object`, `Map` or `Promise`. Unlike `instanceof`, this works across realms. */
 export const typeTag = (value: unknown): string => Object.prototype.toString.call(value).slice(8, -1);
