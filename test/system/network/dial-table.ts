@@ -9,8 +9,6 @@ import { type DialTrial, doorPort, gatewayPort, startAlone } from './dial-trial.
 
 export interface DialRow {
   readonly run: (trial: DialTrial) => Promise<void>;
-  /** The default transport may write to the other cluster until DNS answers again. */
-  readonly hasDnsOutage?: boolean;
   /** Not even where etcd's client does so may a client write to the other cluster. */
   readonly isStricterThanEtcd?: boolean;
   /** The row also runs with TLS. */
@@ -38,15 +36,11 @@ const createOutageRow = (outage: Partial<DnsServer>, ms: number): DialRow => ({
   async run(trial) {
     await trial.start();
     changeDns(trial, outage);
-    await trial.strike(ms, async () => {
-      await trial.require('grpc-js reconnects during the outage', () => 'grpc-js' in trial.outcome.recoveredMs);
-      changeDns(trial, healthy);
-    });
+    await trial.strike(ms, () => changeDns(trial, healthy));
   },
 });
 
 const createSwapRow = (outage: Partial<DnsServer>, ms: number): DialRow => ({
-  hasDnsOutage: true,
   async run(trial) {
     await trial.start();
     changeDns(trial, outage);
@@ -164,10 +158,7 @@ export const dialAccidents: Record<string, DialRow> = {
   },
 
   'answers that take 1 s, and another cluster at the former address': createSlowAnswerRow(1000),
-  'answers that take 3 s, and another cluster at the former address': {
-    ...createSlowAnswerRow(3000),
-    hasDnsOutage: true,
-  },
+  'answers that take 3 s, and another cluster at the former address': createSlowAnswerRow(3000),
 
   'rotating answers, and a lost query': {
     async run(trial) {

@@ -44,7 +44,7 @@ describe.runIf(hasNamespaces && hasTools && etcd && goWriter)('while connecting'
     'clients recover from %s, with %s',
     { timeout: 900_000 },
     async ([row, scheme]) => {
-      const { hasDnsOutage, isStricterThanEtcd } = dialAccidents[row];
+      const { isStricterThanEtcd } = dialAccidents[row];
       for (const [name, build] of Object.entries(builds)) {
         const programs = { ...build, server: [etcd], goWriter, libraryWriter };
         const outcome = await runScenario(scenario, { row, scheme, programs, waitsForJudge: isFull });
@@ -53,9 +53,8 @@ describe.runIf(hasNamespaces && hasTools && etcd && goWriter)('while connecting'
         const summary = `${row}, ${scheme}, ${name}: ${times}; at the other cluster: [${strayed}]`;
         if (isFull) process.stderr.write(`${summary}\n`);
         const late = clients.filter((client) => !(recoveredMs[client] <= (recoveredMs[judge] ?? Infinity) + marginMs));
-        const mayStray = (client: string): boolean =>
-          (strayed.includes(judge) && !isStricterThanEtcd) || (client === 'grpc-js' && hasDnsOutage);
-        const wrong = clients.filter((client) => strayed.includes(client) && !mayStray(client));
+        const mayStray = strayed.includes(judge) && !isStricterThanEtcd;
+        const wrong = clients.filter((client) => strayed.includes(client) && !mayStray);
         expect({ late, wrong, problems }, `${summary}\n${logs.slice(-4000)}`).toEqual({
           late: [],
           wrong: [],

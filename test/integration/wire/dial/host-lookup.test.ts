@@ -112,18 +112,20 @@ describe.each(['grpc-js', 'builtin'] as const)('the %s transport', (transport) =
     return { ...server, client, disconnect: () => server.sockets[0].destroy() };
   }
 
-  const reconnects = transport === 'grpc-js';
-  it.each([
-    ['EAI_AGAIN', reconnects],
-    [undefined, reconnects],
-    ['ENOTFOUND', reconnects],
-  ])('if the lookup gives %s, reconnects: %s', { timeout: 30_000 }, async (failure, expected) => {
-    const { client, sockets, disconnect } = await connectOnce();
-    answer = failure;
-    disconnect();
-    await client.get('k', { timeoutMs: expected ? 20_000 : 1500 }).catch(() => undefined);
-    expect(sockets).toHaveLength(expected ? 2 : 1);
-  });
+  it.each(['EAI_AGAIN', 'ENOTFOUND', undefined])(
+    'keeps its connection, but dials no remembered address, if the lookup gives %s',
+    { timeout: 30_000 },
+    async (failure) => {
+      const { client, sockets, disconnect } = await connectOnce();
+      answer = failure;
+      await client.get('k');
+      disconnect();
+      await expect(client.get('k', { timeoutMs: 3500 })).rejects.toThrow();
+      expect(sockets).toHaveLength(1);
+      answerWith('127.0.0.1');
+      await client.get('k', { timeoutMs: 20_000 });
+    },
+  );
 
   it.runIf(process.platform === 'linux')('waits for a slow answer, although the former address accepts', async () => {
     const { client, port, sockets, disconnect } = await connectOnce();
@@ -145,22 +147,6 @@ describe.each(['grpc-js', 'builtin'] as const)('the %s transport', (transport) =
     answer = '127.0.0.2';
     await writing;
     await until('the end of the first attempt', () => former.closed);
-  });
-
-  it.runIf(reconnects && process.platform === 'linux').each([
-    ['closes', '127.0.0.2', true],
-    ['keeps', '127.0.0.1', false],
-  ])('%s a connection from an outage if the first answer is %s', async (_what, address, isClosed) => {
-    const { client, port, sockets, disconnect } = await connectOnce();
-    await serve('127.0.0.2', port);
-    answer = 'EAI_AGAIN';
-    disconnect();
-    await client.get('k');
-    const lookups = hints.length;
-    answer = address;
-    await until('a lookup', () => hints.length > lookups);
-    await client.get('k');
-    await until('the outcome', () => sockets[1].closed === isClosed);
   });
 });
 
