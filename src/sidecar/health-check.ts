@@ -11,6 +11,7 @@ import { quote } from '../base/text/quote.ts';
 import { parseWebUrl } from '../base/text/web-url.ts';
 import { waitAtMost } from '../client/timers.ts';
 import { describeAllAttempts, localhostDialOptions } from '../host/platform/localhost.ts';
+import { preventChainLoop } from '../host/platform/peer-certificate.ts';
 
 /** Rejects with the cause if the instance is unhealthy. */
 export type HealthCheck = (signal: AbortSignal) => Promise<void>;
@@ -44,10 +45,9 @@ export function createUrlCheck(text: string, timeoutMs: number): HealthCheck {
     const { get } = url.protocol === 'https:' ? await import('node:https') : await import('node:http');
     const tls =
       url.protocol === 'https:' ? (await import('../host/platform/certificate-rules.ts')).signatureCheckOptions : {};
-    const request = get(url, { ...tls, ...localhostDialOptions(url.hostname), agent: false }).on(
-      'error',
-      describeAllAttempts,
-    );
+    const request = get(url, { ...tls, ...localhostDialOptions(url.hostname), agent: false })
+      .on('socket', preventChainLoop)
+      .on('error', describeAllAttempts);
     try {
       const [response] = (await inTime(once(request, 'response', { signal }))) as [IncomingMessage];
       // Read the body, since servers log an error if their client disconnects early.

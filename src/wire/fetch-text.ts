@@ -8,6 +8,7 @@ import { memberCheckOptions } from '../host/platform/certificate-rules.ts';
 import { describeAllAttempts } from '../host/platform/localhost.ts';
 import { reloadChannelTls, type ChannelTls } from './channel-options.ts';
 import { hostLookupOptions } from './dial/host-lookup.ts';
+import { preventChainLoop } from '../host/platform/peer-certificate.ts';
 
 /** Response timeout, ms. */
 const timeoutMs = 10_000;
@@ -35,7 +36,7 @@ export function getFromMember(
     parsed.protocol === 'https:'
       ? httpsGet(parsed, { ...options, ...buildTlsOptions(parsed.hostname, tls) }, onResponse)
       : httpGet(parsed, options, onResponse);
-  return request.on('error', describeAllAttempts);
+  return request.on('socket', preventChainLoop).on('error', describeAllAttempts);
 }
 
 function buildTlsOptions(host: string, tls: ChannelTls | undefined): RequestOptions {

@@ -324,7 +324,11 @@ class Http2Channel implements Channel {
     const dial = { ...where, ...tcpKeepaliveOptions, onread };
     if (!target.secure) return attempt.own(connectSocket({ ...dial, noDelay: true }));
     const { tls } = this.#options;
-    const [{ connect }, { ReloadingClientTls }] = await Promise.all([import('node:tls'), import('./client-tls.ts')]);
+    const [{ connect }, { ReloadingClientTls }, { preventChainLoop }] = await Promise.all([
+      import('node:tls'),
+      import('./client-tls.ts'),
+      import('../host/platform/peer-certificate.ts'),
+    ]);
     const mine = (this.#tls ??= new ReloadingClientTls(tls)).current();
     const name = tls?.serverName ?? expectedServerName(target);
     const socket = attempt.own(
@@ -338,6 +342,7 @@ class Http2Channel implements Channel {
         checkServerIdentity: () => undefined,
       }),
     );
+    preventChainLoop(socket);
     // `tls.connect` does not pass these options on to its socket in every Node version.
     socket.setNoDelay(true).setKeepAlive(tcpKeepaliveOptions.keepAlive, tcpKeepaliveOptions.keepAliveInitialDelay);
     return new Promise((resolve, reject) => {

@@ -24,6 +24,7 @@ import { waitAtMost } from '../timers.ts';
 import { describeInvalidPort, parseMemberUrl, portMax } from '../../base/text/member-url.ts';
 import { tlsServerName, bracketHost } from '../../base/host-port.ts';
 import { describeDialErrors, hostLookupOptions } from '../../wire/dial/host-lookup.ts';
+import { preventChainLoop } from '../../host/platform/peer-certificate.ts';
 
 /** Why an endpoint cannot be used. `login`: it answers, but requires a login. */
 export type ProbeFailureKind =
@@ -280,7 +281,7 @@ export function probeHttp(
     }
     request.on('error', failed);
     request.on('socket', (socket) => {
-      describeDialErrors(socket).once('connect', () => (isConnected = true));
+      preventChainLoop(describeDialErrors(socket)).once('connect', () => (isConnected = true));
       socket.once('secureConnect', () => {
         // Use the legacy certificate object, since Node returns a socket's X509Certificate only once.
         const shown = (socket as TLSSocket).getPeerCertificate();

@@ -9,6 +9,7 @@ import { ClientTlsContext } from '../../wire/client-tls.ts';
 import { isHostResolvable, type ProbeOptions, type CertValidityPeriod } from './endpoint-probe.ts';
 import { describeUrlProblem, parseMemberUrl } from '../../base/text/member-url.ts';
 import { describeDialErrors, hostLookupOptions } from '../../wire/dial/host-lookup.ts';
+import { preventChainLoop } from '../../host/platform/peer-certificate.ts';
 
 export interface PeerPortProbe {
   readonly url: string;
@@ -81,7 +82,7 @@ export async function probePeerPort(url: string, probeOptions: ProbeOptions): Pr
           finish('open', '');
         })
       : connectTcp(where);
-    describeDialErrors(socket);
+    preventChainLoop(describeDialErrors(socket));
     const timer = setTimeout(
       () => finish(isOpen ? 'open' : 'silent', isOpen ? '' : 'no answer'),
       clampTimerDelay(probeOptions.probeTimeoutMs),

@@ -16,6 +16,7 @@ const chainMax = 100;
 export class RevocationFile {
   readonly #path: string;
   readonly #log: Log;
+  readonly #onChange: () => void;
   /** The certificates of each open connection, recorded at its handshake: Node returns them only once. */
   readonly #connections = new Map<TLSSocket, readonly CertificateIdentity[]>();
   #revoked: ReadonlySet<string> = new Set();
@@ -25,7 +26,9 @@ export class RevocationFile {
   #failure: string | undefined;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(path: string, log: Log) {
+  /** @param onChange  called when a new version of the file has been parsed */
+  constructor(path: string, log: Log, onChange: () => void) {
+    this.#onChange = onChange;
     this.#path = path;
     this.#log = log;
   }
@@ -71,7 +74,8 @@ export class RevocationFile {
       this.#failure = (error as Error).message;
       return;
     }
-    if (this.#connections.size === 0 || [...this.#revoked].every((entry) => former.has(entry))) return;
+    if (former.size === this.#revoked.size && [...former].every((entry) => this.#revoked.has(entry))) return;
+    this.#onChange();
     for (const [socket, chain] of this.#connections) {
       const error = this.#findRevocation(chain);
       if (error === undefined) continue;

@@ -1,5 +1,6 @@
 import { get as getHttp, type IncomingHttpHeaders } from 'node:http';
 import { get as getHttps, type RequestOptions } from 'node:https';
+import { preventChainLoop } from '../../host/platform/peer-certificate.ts';
 
 /** Well above the size of a member's metrics. */
 const pageLengthMax = 16 * 1024 * 1024;
@@ -22,6 +23,8 @@ export function fetchPage(url: string, timeoutMs: number, options: RequestOption
         if (text.length > pageLengthMax) response.destroy();
       });
       response.on('end', () => resolve({ status, headers, text })).on('close', () => resolve(undefined));
-    }).on('error', () => resolve(undefined));
+    })
+      .on('socket', preventChainLoop)
+      .on('error', () => resolve(undefined));
   });
 }

@@ -10,6 +10,7 @@ import { describeUrlProblem, parseMemberUrl } from '../../base/text/member-url.t
 import { tlsServerName } from '../../base/host-port.ts';
 import { checkMemberIdentity } from '../../host/platform/certificate-rules.ts';
 import { describeAllAttempts } from '../../host/platform/localhost.ts';
+import { preventChainLoop } from '../../host/platform/peer-certificate.ts';
 
 /** Close idle connections before the other side does: etcd's peer port closes them after 5 s. */
 const idleMs = 4000;
@@ -124,7 +125,7 @@ function dial(
   // This may throw, so it comes before the socket, whose errors would otherwise have no listener.
   const certificates = tls.dialOptions();
   const raw = connect(how as NetConnectOpts);
-  const socket = connectTls({ ...how, ...certificates, rejectUnauthorized: false, socket: raw });
+  const socket = preventChainLoop(connectTls({ ...how, ...certificates, rejectUnauthorized: false, socket: raw }));
   let over = false;
   const finish: DialCallback = (error, dialled) => {
     if (over) return;

@@ -6,11 +6,12 @@
  * to an address, a `ConnectRace` runs instead, whose attempts borrow grpc-js's TLS and HTTP/2 handshakes.
  */
 import { CallCredentials, ChannelCredentials, type Client, type experimental } from '@grpc/grpc-js';
-import { connect, isIP, type Socket } from 'node:net';
+import { connect, type Socket } from 'node:net';
+import { connect as connectTls, type ConnectionOptions } from 'node:tls';
+import { preventChainLoop } from '../../host/platform/peer-certificate.ts';
 import { tcpKeepaliveOptions } from '../channel-options.ts';
 import { systemDialClock as clock } from './dial-clock.ts';
 import { findHostAddresses } from './host-lookup.ts';
-import { OutageLookup } from './outage-lookup.ts';
 import { openProxyTunnel } from './proxy-tunnel.ts';
 import { type Attempt, ConnectRace } from './race.ts';
 
@@ -54,8 +55,6 @@ export class GrpcJsDialer {
   readonly #connectTimeoutMs: number;
   readonly #races = new Set<ConnectRace>();
   readonly #sockets = new Set<Socket>();
-  /** A channel has at most one name: that of its endpoint, or of its HTTP proxy. */
-  #lookup: OutageLookup | undefined;
   #waiters = 0;
   #isClosed = false;
 
@@ -122,17 +121,15 @@ export class GrpcJsDialer {
     if (this.#waiters === 0) await new Promise<void>((resolve) => clock.after(unwantedPauseMs, resolve));
     if (this.#isClosed) throw new Error('the channel is closed');
     const host = 'path' in address ? address.path : address.host;
-    const isName = !('path' in address) && isIP(host) === 0;
-    const lookup = isName ? (this.#lookup ??= new OutageLookup(() => findHostAddresses(host), clock)) : undefined;
     return new Promise((resolve, reject) => {
       const race: ConnectRace = new ConnectRace({
         clock,
         connectTimeoutMs: this.#connectTimeoutMs,
         endsUnwantedTcp: false,
-        findAddresses: () => lookup?.find().catch(throwNoSuchHost) ?? Promise.resolve([host]),
+        findAddresses: () =>
+          'path' in address ? Promise.resolve([host]) : findHostAddresses(host).catch(throwNoSuchHost),
         open: async (found, attempt) => {
           const socket = attempt.own(connect('path' in address ? address : { ...address, host: found }));
-          lookup?.track(socket, found);
           const transport = await shakeHands(connector, socket, attempt, [address, secure, options]);
           if (!attempt.succeed()) return;
           this.#races.delete(race);
@@ -190,6 +187,16 @@ async function shakeHands(
   }
 }
 
+/** Does the TLS handshake with the connector's options. The connector itself returns its socket only afterwards. */
+function connectSecurely(socket: Socket, connector: SecureConnector): ReturnType<SecureConnector['connect']> {
+  const { connectionOptions } = connector as unknown as { connectionOptions: ConnectionOptions };
+  const rejectUnauthorized = connectionOptions.rejectUnauthorized ?? true;
+  return new Promise((resolve, reject) => {
+    const secured = preventChainLoop(connectTls({ socket, ...connectionOptions, rejectUnauthorized }));
+    secured.on('error', reject).once('secureConnect', () => resolve({ socket: secured, secure: true }));
+  });
+}
+
 class RenewedCredentials extends ChannelCredentials {
   readonly #isSecure: boolean;
   readonly #getCurrent: () => ChannelCredentials;
@@ -216,7 +223,7 @@ class RenewedCredentials extends ChannelCredentials {
       connect: async (socket) => {
         this.#onSocket(socket);
         const connector = this.#getCurrent()._createSecureConnector(...about);
-        const made = await connector.connect(socket);
+        const made = await (this.#isSecure ? connectSecurely(socket, connector) : connector.connect(socket));
         this.#onSocket(made.socket);
         return made;
       },

@@ -10,6 +10,7 @@ import type { Duplex } from 'node:stream';
 import { connect, createSecureContext, type ConnectionOptions, type SecureContextOptions } from 'node:tls';
 import { signatureCheckOptions } from '../../../host/platform/certificate-rules.ts';
 import { BackupError } from '../../backup-error.ts';
+import { preventChainLoop } from '../../../host/platform/peer-certificate.ts';
 
 export interface S3HttpRequest {
   readonly method: string;
@@ -78,7 +79,7 @@ export class S3HttpClient {
     const length = body === undefined ? {} : { 'content-length': String(body.length) };
     const request = await this.#request(url, { method, signal, headers: { ...headers, ...length } });
     return new Promise((resolve, reject) => {
-      request.once('error', reject);
+      request.once('socket', preventChainLoop).once('error', reject);
       request.once('response', (response) => {
         const parts: Buffer[] = [];
         let bytes = 0;
@@ -104,6 +105,7 @@ export class S3HttpClient {
       const socket = await tunnel(proxy, url, options.signal);
       const host = url.hostname.replace(/^\[|\]$/g, '');
       const secured = connect({ ...this.#trust, socket, host, servername: isIP(host) === 0 ? host : '' });
+      preventChainLoop(secured);
       // The request would report a failed handshake only as "socket hang up".
       await once(secured, 'secureConnect', { signal: options.signal }).catch((error: unknown) => {
         secured.destroy();
@@ -135,7 +137,7 @@ async function tunnel(proxy: URL, { hostname, port }: URL, signal: AbortSignal):
   const headers = { host: path, ...proxyAuthHeaders(proxy) };
   return new Promise((resolve, reject) => {
     const request = clientFor(proxy).request(proxy, { method: 'CONNECT', path, headers, signal, agent: false });
-    request.once('error', reject);
+    request.once('socket', preventChainLoop).once('error', reject);
     request.once('connect', ({ statusCode }, socket) => {
       if (statusCode === 200) return resolve(socket);
       socket.destroy();

@@ -109,7 +109,7 @@ it('an embedded member signs JWTs with a pasted key', async () => {
   expect((await member.client.call(rpc.Auth.authenticate, login)).token.split('.')).toHaveLength(3);
 });
 
-it('cert issue leaves out the common name with --no-cn, but not with an empty --cn', async () => {
+it('cert issue leaves out the common name with --no-cn, and refuses an empty --cn', async () => {
   const cert = (...words: string[]) => runCli(['cert', ...words], { cwd: dir });
   const subject = (name: string): string => new X509Certificate(read(join(dir, `pki/${name}.crt`))).subject;
   await cert('init');
@@ -117,5 +117,5 @@ it('cert issue leaves out the common name with --no-cn, but not with an empty --
   expect(await cert('renew', 'pki/proxy.crt')).toMatchObject({ code: 0 });
   expect(subject('proxy')).toBe('OU=proxy');
   expect((await cert('issue', 'alice', '--for=client', '--cn=')).stderr).toContain('--no-cn');
-  expect(subject('alice')).toBe('CN=alice');
+  expect(() => subject('alice')).toThrow('ENOENT');
 });

@@ -102,6 +102,7 @@ describe('TlsFiles reloading', () => {
         destroy() {},
         getPeerCertificate: () => ({
           subject: {},
+          fingerprint256: path,
           raw: raw(path),
           issuerCertificate: signedBy && { raw: raw(signedBy) },
         }),
@@ -116,7 +117,7 @@ describe('TlsFiles reloading', () => {
     expect([
       files.verifyServer(peer(b.cert)),
       files.verifyServer(peer(a.cert, b.cert)),
-      files.verifyServer(peer(a.cert)),
+      files.verifyServer(peer(ca.issue('c').cert)),
     ]).toEqual([revoked, revoked, undefined]);
     change(crlFile, 'junk');
     expect([1, 2].map(() => files.verifyServer(peer(a.cert)))).toEqual(['x509: malformed crl', 'x509: malformed crl']);

@@ -53,7 +53,11 @@ function socket(pair: CertKeyPair | undefined, { error, cn, from = '127.0.0.1' }
     once() {},
     destroy() {},
     getPeerX509Certificate: () => certificate,
-    getPeerCertificate: () => ({ subject: { CN: cn }, raw: certificate?.raw }),
+    getPeerCertificate: () => ({
+      subject: { CN: cn },
+      raw: certificate?.raw,
+      fingerprint256: certificate?.fingerprint256,
+    }),
   } as unknown as TLSSocket;
 }
 
