@@ -152,6 +152,8 @@ export interface StreamCall<Req = unknown, Res = unknown> extends CallBase {
    * flow-control window.
    */
   readonly waitsForConnection?: boolean;
+  /** As in `UnaryCall`. */
+  readonly congested?: boolean;
   /** Shared by all calls of one connection; undefined without a connection. */
   readonly connectionLoad?: ConnectionLoad | undefined;
   /** Ends the call with OK. */

@@ -21,6 +21,8 @@ export interface HttpRequest {
   /** Whether the request came over TLS. */
   readonly secure: boolean;
   readonly peer: CallPeerInfo;
+  /** True while the responses to other requests fill this connection, as in `UnaryCall`. Only in HTTP/2. */
+  readonly congested?: boolean;
   /**
    * Receives the chunks of the body; the handler may keep them. Set it before the handler returns,
    * or the body is discarded.

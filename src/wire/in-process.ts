@@ -28,6 +28,8 @@ export interface InProcessCallOptions extends Omit<CallOptions, 'metadata'> {
   readonly peer?: CallPeerInfo | undefined;
   /** The load of this call's client, for handlers that limit it. */
   readonly load?: ConnectionLoad | undefined;
+  /** The request on a client's connection for which this call is made. Large reads wait while it is congested. */
+  readonly origin?: { readonly congested?: boolean } | undefined;
 }
 
 export interface InProcessStream<Req, Res> extends ClientStream<Req, Res> {
@@ -62,6 +64,7 @@ export class InProcessChannel implements Channel {
   /** Cached request headers for calls without metadata, by method path. */
   readonly #heads = new Map<string, GrpcRequestHead>();
   readonly #open = new HandleList<ClientEnd>();
+  readonly #undelivered = new UndeliveredBytes();
   /** The status with which new calls fail once the channel is closed; undefined while it is open. */
   #closed: Status | undefined;
 
@@ -117,6 +120,7 @@ export class InProcessChannel implements Channel {
     const { clock } = this.#server;
     const call = new ServerCall(this.#server, head, end, peer, clock.mono(), timeoutMs ?? Infinity);
     end.began(call, this.#open, options.load);
+    if (options.origin !== undefined) end.relay = { origin: options.origin, undelivered: this.#undelivered };
     if (signal?.aborted === true) return end.leave(canceledStatus);
     if (signal !== undefined) end.cancelOnSignal(signal);
     if (timeoutMs !== undefined && timeoutMs <= 0) return call.onDeadline();
@@ -137,11 +141,27 @@ export class InProcessChannel implements Channel {
   }
 }
 
+/**
+ * Counts the responses of the current microtask. Their callers have not written them to a connection yet, and one read
+ * index can answer thousands of reads at once.
+ */
+class UndeliveredBytes {
+  bytes = 0;
+
+  add(parts: readonly Uint8Array[]): void {
+    if (this.bytes === 0) queueMicrotask(() => (this.bytes = 0));
+    for (const { length } of parts) this.bytes += length;
+  }
+}
+
 /** The client's end of a call, which receives the handler's response. */
 abstract class ClientEnd implements CallTransport {
   /** The server's side of the call; undefined if the server refused the call. */
   call: ServerCall | undefined = undefined;
   connectionLoad: ConnectionLoad | undefined = undefined;
+  /** Set if the responses go on to a client's connection. */
+  relay: { readonly origin: { readonly congested?: boolean }; readonly undelivered: UndeliveredBytes } | undefined =
+    undefined;
   timer: Timer | undefined = undefined;
   bufferedBytes = 0;
   protected over = false;
@@ -153,6 +173,12 @@ abstract class ClientEnd implements CallTransport {
   abstract setPaused(paused: boolean): void;
   protected abstract received(parts: readonly Uint8Array[]): void;
   protected abstract ended(status: Status): void;
+
+  get congested(): boolean {
+    if (this.relay === undefined) return false;
+    const { origin, undelivered } = this.relay;
+    return origin.congested === true || undelivered.bytes > defaultWireLimits.connectionHighWaterBytes;
+  }
 
   began(call: ServerCall, open: HandleList<ClientEnd>, load: ConnectionLoad | undefined): void {
     this.call = call;
@@ -205,6 +231,7 @@ abstract class ClientEnd implements CallTransport {
   }
 
   #take(parts: readonly Uint8Array[], last: boolean): void {
+    this.relay?.undelivered.add(parts);
     this.received(parts);
     if (last) this.sendStatus(ok);
   }

@@ -196,7 +196,12 @@ export class JsonGateway {
         return refuse(response, thrownStatus(e));
       }
       this.#channel
-        .unary(withEncodedResponse(method), message, { ...options, signal: abort.signal, load: this.#held })
+        .unary(withEncodedResponse(method), message, {
+          ...options,
+          signal: abort.signal,
+          load: this.#held,
+          origin: request,
+        })
         .then(
           (parts) => {
             if (abort.signal.aborted) return;
@@ -233,7 +238,7 @@ export class JsonGateway {
     request.onAbort = () => abort.abort();
     request.waits = /[?&]wait=/.test(request.path);
     const run = async (body: Uint8Array): Promise<KvResult> => {
-      const callOptions = { ...options, signal: abort.signal, load: this.#held };
+      const callOptions = { ...options, signal: abort.signal, load: this.#held, origin: request };
       const exchange = new KvExchange(this.#channel, this.#options, callOptions, parseKvRequest(request));
       if (request.method === 'PUT') return exchange.put(body);
       return request.method === 'DELETE' ? exchange.delete() : exchange.get();
@@ -258,7 +263,7 @@ export class JsonGateway {
   }
 
   #stream(method: MethodDef, request: HttpRequest, response: HttpResponse, options: InProcessCallOptions): void {
-    const stream = this.#channel.stream(withEncodedResponse(method), options);
+    const stream = this.#channel.stream(withEncodedResponse(method), { ...options, origin: request });
     const codec = method.response as ProtoCodec<object>;
     const lines = new JsonLinesWriter(this.#options.clock, this.#turns, request, response, codec, stream);
     const feeder = new JsonRequestFeeder({

@@ -1,5 +1,5 @@
 /** Forwards calls to the members with the caller's credentials, deadline and cancellation. */
-import type { MethodDef } from '../../api/gen/methods.ts';
+import { KV, type MethodDef } from '../../api/gen/methods.ts';
 import type { ProtoCodec, MessageInit } from '../../api/proto-io.ts';
 import { Code, errors, noConnectionStatus, RpcError, type Status } from '../../api/status.ts';
 import type { Clock } from '../../base/clock.ts';
@@ -13,11 +13,13 @@ import {
   type StreamCall,
   type UnaryCall,
 } from '../../wire/call.ts';
+import { canceledStatus } from '../../wire/channel-options.ts';
 import { forwardedForAddresses, forwardedForHeader } from '../../wire/metadata.ts';
 import { identityFromMetadata, type CallerIdentity } from './identity.ts';
 import type { MemberMonitor } from './member-monitor.ts';
 import type { PatientCallOptions } from './member-wait-layer.ts';
 import { decideCallPatience, decideStreamPatienceMs, isGoClient, type StreamKind } from './patience.ts';
+import { UnreadResponses } from './unread-responses.ts';
 
 /** How long a stream that is opened during an outage stays open, ms. It paces the client's attempts. */
 const streamWaitMsMin = 500;
@@ -27,6 +29,7 @@ const reconnectDelayMs = 1500;
 const idleAbortsMax = 1024;
 
 export class ProxyUpstream {
+  readonly #unread: UnreadResponses;
   readonly layer: CallLayer;
   readonly clock: Clock;
   /** Whether responses can be forwarded without decoding them, because no client layer modifies them. */
@@ -40,6 +43,7 @@ export class ProxyUpstream {
   readonly #streamOutageLimitMs: number;
 
   constructor(layer: CallLayer, clock: Clock, raw: boolean, members?: MemberMonitor, streamOutageLimitMs = Infinity) {
+    this.#unread = new UnreadResponses(clock);
     this.#members = members;
     this.#streamOutageLimitMs = streamOutageLimitMs;
     this.layer = layer;
@@ -52,7 +56,16 @@ export class ProxyUpstream {
    * @throws RpcError
    */
   bytes<Req, Res>(call: UnaryCall<Req, Res>, request: MessageInit<Req>, identity: CallerIdentity): Promise<Uint8Array> {
-    return this.send(call, call.method as MethodDef<Req, Res>, request, identity);
+    const send = (): Promise<Uint8Array> => this.send(call, call.method as MethodDef<Req, Res>, request, identity);
+    const isRead =
+      call.method.path === KV.range.path || (call.method.path === KV.txn.path && !isWriteRequest(call.method, request));
+    if (!isRead) return send();
+    return send().then((body) => (this.#unread.admit(call, body.length) ? body : this.#repeat(call, send)));
+  }
+
+  async #repeat(call: Omit<UnaryCall, 'reply'>, send: () => Promise<Uint8Array>): Promise<Uint8Array> {
+    const release = await this.#unread.waitForTurn(call);
+    return (call.cancelled ? Promise.reject(new RpcError(canceledStatus)) : send()).finally(release);
   }
 
   /** Like `bytes`, but calls any method on behalf of `call`. */
@@ -154,6 +167,8 @@ export class ProxyUpstream {
   async #relay<Req, Res>(call: StreamCall<Req, Res>, method: MethodDef<Req, Res>, request: Req): Promise<void> {
     const abort = new AbortController();
     call.onCancel = () => abort.abort();
+    const release = method.path === KV.rangeStream.path ? await this.#unread.waitForTurn(call) : undefined;
+    if (abort.signal.aborted) return release?.();
     try {
       const timeoutMs = this.#remainingMs(call.deadline);
       const options: PatientCallOptions = {
@@ -166,25 +181,34 @@ export class ProxyUpstream {
         this.raw ? (this.#rawMethod(method) as unknown as MethodDef<Req, Res>) : method,
         options,
       );
-      if (abort.signal.aborted) return stream.cancel();
+      if (abort.signal.aborted) {
+        release?.();
+        return stream.cancel();
+      }
       const outageMs = isLongLivedMethod(call.method)
         ? decideStreamPatienceMs(call.metadata, 'observe', this.#streamOutageLimitMs)
         : Infinity;
       const stopMonitor = this.#failAfterOutage(call, outageMs, abort);
-      call.onCancel = () => stream.cancel();
+      call.onCancel = () => {
+        release?.();
+        stream.cancel();
+      };
       call.onDrain = () => stream.resume();
       stream.onMessage = (message) => {
         const canSendMore = this.raw ? call.sendEncoded([message as Uint8Array]) : call.send(message);
         if (!canSendMore) stream.pause();
+        release?.();
       };
       stream.onEnd = (status) => {
         stopMonitor?.();
+        release?.();
         if (status.code === Code.OK) call.end();
         else call.fail(status);
       };
       stream.send(request as MessageInit<Req>);
       stream.halfClose();
     } catch (error) {
+      release?.();
       call.fail(upstreamErrorStatus(error));
     }
   }

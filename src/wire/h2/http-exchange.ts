@@ -23,6 +23,7 @@ export interface ExchangeStream {
   };
   readonly head: RequestHead;
   readonly queuedBytes: number;
+  readonly congested: boolean;
   setPaused(paused: boolean): void;
   sendHead(status: number, fields: readonly (readonly [string, string])[], end: boolean): void;
   sendBody(chunk: Uint8Array): void;
@@ -68,6 +69,10 @@ export class HttpExchange implements HttpRequest, HttpResponse {
 
   get headers(): ReadonlyMap<string, string> {
     return (this.#headers ??= buildHeaderMap(this.#stream.head.fields));
+  }
+
+  get congested(): boolean {
+    return this.#stream.congested;
   }
 
   get bufferedBytes(): number {

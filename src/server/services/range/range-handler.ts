@@ -69,7 +69,7 @@ export class RangeRequestHandler {
     const read = this.#idle.pop() ?? new RangeRead(this);
     read.call = call;
     read.info = info;
-    if (call.request.rangeEnd.length === 0) read.run();
+    if (call.request.rangeEnd.length === 0 && call.congested !== true) read.run();
     else this.turns.enter(read);
   }
 
@@ -81,7 +81,7 @@ export class RangeRequestHandler {
     const { context, turns } = this;
     const work = (call.keysScanned ?? 0) <= shortReadKeysMax ? this.#shortWork : this.work;
     const read = new ReadOnlyTxnJob({ context, turns, work, call, info });
-    if (read.boundless) this.turns.enter(read);
+    if (read.boundless || call.congested === true) this.turns.enter(read);
     else read.run();
   }
 

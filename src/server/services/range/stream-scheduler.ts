@@ -29,9 +29,10 @@ export interface ScheduledRangeStream {
   readonly readySinceMs: number;
   /**
    * The stream's state. `ready`: it can read its next chunk. `sending`: its last chunk is waiting for the connection.
-   * `held`: it is waiting for something else, such as a client that does not read this stream.
+   * `held`: it is waiting for something else, such as a client that does not read this stream. `deferred`: it sends its
+   * first chunk only once its connection is no longer congested.
    */
-  readonly state: 'ready' | 'sending' | 'held' | 'over';
+  readonly state: 'ready' | 'sending' | 'held' | 'deferred' | 'over';
   /** Reads some rows, and sends their chunk if it is complete. */
   step(): void;
 }
@@ -87,6 +88,7 @@ export class RangeStreamScheduler {
           stream.step();
           if (turn.isOver()) return this.wake();
         }
+      if (stream.state === 'deferred') isAnyParked = true;
       if (stream.state === 'sending') taken.add(stream.connection);
     }
     // Poll while streams wait for a connection on which another stream is sending. They may go ahead if the client

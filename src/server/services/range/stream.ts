@@ -182,6 +182,7 @@ class RangeStreamJob implements ScheduledRangeStream {
    * Whether the stream is paused until its last chunk has been sent. A slow client or a test failpoint can delay that.
    */
   #isWaiting = false;
+  #hasSent = false;
   readySinceMs: number;
 
   constructor({ context, turns }: RangeStreamContext, scope: RangeStreamScope, plan: RangeStreamPlan) {
@@ -196,7 +197,7 @@ class RangeStreamJob implements ScheduledRangeStream {
   begin(): void {
     const scope = this.#scope;
     scope.call.onDrain = () => this.#resume();
-    this.step();
+    if (this.state === 'ready') this.step();
     if (scope.over) return;
     scope.onStreamEnd(() => this.#turns.wake());
     this.#turns.add(this);
@@ -212,6 +213,7 @@ class RangeStreamJob implements ScheduledRangeStream {
 
   get state(): ScheduledRangeStream['state'] {
     if (this.#scope.over) return 'over';
+    if (!this.#hasSent && this.#scope.call.congested === true) return 'deferred';
     if (!this.#isWaiting) return 'ready';
     return this.#scope.call.waitsForConnection === true ? 'sending' : 'held';
   }
@@ -229,7 +231,7 @@ class RangeStreamJob implements ScheduledRangeStream {
   }
 
   #pass(chunk: RangeStreamChunk): void {
-    this.#isWaiting = true;
+    this.#isWaiting = this.#hasSent = true;
     failpointWithCallback('beforeRangeStreamChunk', () => {
       if (this.#scope.over) return;
       const hasRoom = this.#send(chunk);
