@@ -1,6 +1,8 @@
 // Tests `make-mirror --sync` between two in-memory clusters.
 // @module-tag long
 import { readFileSync } from 'node:fs';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { describe, expect, it, type TestContext, vi } from 'vitest';
 import { AlarmRequest_AlarmAction as AlarmAction, AlarmType } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Auth, KV, Lease, Maintenance } from '../../../../src/api/gen/methods.ts';
@@ -9,6 +11,7 @@ import { SeededRandom } from '../../../support/seeded-random.ts';
 import { previewSync, setPromoted } from '../../../../src/commands/tools/sync-mirror.ts';
 import { processClock as clock } from '../../../../src/host/process-clock.ts';
 import { rangeOfPrefix } from '../../../../src/ops/mirror/compare.ts';
+import { DestinationWriter } from '../../../../src/ops/mirror/destination-writer.ts';
 import { MarkerLeases } from '../../../../src/ops/mirror/marker.ts';
 import { MirrorStatus } from '../../../../src/ops/mirror/status.ts';
 import { SyncMirror, type SyncMirrorOptions } from '../../../../src/ops/mirror/sync-mirror.ts';
@@ -565,4 +568,26 @@ describe.concurrent('make-mirror --sync', { timeout: 120_000 }, () => {
     await mirror(limited).ready();
     expect(await destination.contents()).toBe('0=later,1=8,2=8');
   });
+});
+
+it('a mirror releases the writers of its earlier rounds', { timeout: 120_000 }, async (context) => {
+  const { source, destination, mirror, converged } = await setUp(context);
+  const writers: WeakRef<DestinationWriter>[] = [];
+  const { write } = DestinationWriter.prototype;
+  context.onTestFinished(() => void (DestinationWriter.prototype.write = write));
+  // A spy would retain its callers.
+  DestinationWriter.prototype.write = function (...args) {
+    if (writers.at(-1)?.deref() !== this) writers.push(new WeakRef(this));
+    return write.apply(this, args);
+  };
+  await mirror().ready();
+  for (let round = 1; writers.length < 8; round++) {
+    // The loss of its state key makes the mirror compare the clusters again.
+    await destination.client.call(KV.deleteRange, { key: utf8Bytes('tsetcd-mirror/copy/b/') });
+    await source.client.put('a/k', `${round}`);
+    await converged();
+  }
+  setFlagsFromString('--expose-gc');
+  const collect = runInNewContext('gc');
+  await expect.poll(() => (collect(), writers.filter((writer) => writer.deref()).length)).toBeLessThan(4);
 });
