@@ -131,7 +131,13 @@ export type DiskOp =
   | { readonly kind: 'allocate'; readonly file: DiskFile; readonly bytes: number }
   | { readonly kind: 'rename'; readonly from: string; readonly to: string }
   | { readonly kind: 'unlink'; readonly path: string }
-  | { readonly kind: 'syncDir'; readonly path: string };
+  | { readonly kind: 'syncDir'; readonly path: string }
+  /** These two pass on what the `Disk` method of that name returns. Not supported on threads created with `urgent`. */
+  | { readonly kind: 'list'; readonly path: string; readonly onResult: (names: string[]) => void }
+  | { readonly kind: 'freeBytes'; readonly path: string; readonly onResult: (bytes: number) => void };
+
+/** The thread of the jobs that timers start. They share one, so that a hung file system blocks only one in the pool. */
+export const periodicThreadName = 'periodic';
 
 export interface DiskThread {
   /**

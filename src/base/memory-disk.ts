@@ -317,6 +317,10 @@ export function runDiskOp(disk: Disk, op: DiskOp): void {
     case 'syncDir':
       disk.syncDir(op.path);
       return;
+    case 'list':
+      return op.onResult(disk.list(op.path));
+    case 'freeBytes':
+      return op.onResult(disk.freeBytes(op.path));
   }
 }
 

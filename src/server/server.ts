@@ -43,6 +43,7 @@ import type { Member } from './consensus/member.ts';
 import { formatListenAddress } from './http/addresses.ts';
 import { createHandlerErrorCallback } from './start/handler-errors.ts';
 import { registerCertificateMetrics } from './observe/certificate-metrics.ts';
+import { startFreeSpaceSampler } from './observe/free-space.ts';
 import { ServerMetrics } from './observe/server-metrics.ts';
 import { startServingLog } from './observe/serving-log.ts';
 import { findPeerUrlMismatch } from './observe/serving-problems.ts';
@@ -148,7 +149,9 @@ async function startComponents(
     if (isStopRequested && (!fatalError.happened || fatalError.removed)) runningMarker?.remove();
   });
   registerCertificateMetrics(metrics.registry, { client: tls, peer: peerTls });
-  metrics.bindDisk(disk, [paths.backendDir, paths.walDir]);
+  const freeSpace = startFreeSpaceSampler(disk, clock, [paths.backendDir, paths.walDir]);
+  undo.push(() => freeSpace.stop());
+  metrics.bindDisk(freeSpace.read);
   const times = new RevisionTimes({ clock, disk, log, dir: paths.memberDir, isNew: !initialized });
   undo.push(() => times.flush().finally(() => times.close()));
   const store = await openStore(options, { paths, metrics, fatalError, times, peerTls, files });
@@ -390,12 +393,12 @@ function createSnapshotSource(member: Member, clock: Clock): DbSnapshotSource {
 }
 
 function startPurge(
-  { config, clock, log }: ServerOptions,
+  { config, clock, disk, log }: ServerOptions,
   { walDir, snapDir }: DataDirPaths,
   { wal, snapshotter }: BootstrapResult,
   undo: CleanupStack,
 ): void {
-  const purge = startWalAndSnapshotPurge({ config, clock, log, wal, snapshotter, walDir, snapDir });
+  const purge = startWalAndSnapshotPurge({ config, clock, disk, log, wal, snapshotter, walDir, snapDir });
   undo.push(() => purge.stop());
 }
 

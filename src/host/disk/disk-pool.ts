@@ -97,6 +97,16 @@ export class PooledDiskThread {
       case 'syncDir':
         this.#timed(job, done, (timed) => syncDirectoryAsync(op.path, timed));
         return;
+      case 'list':
+        return fs.readdir(op.path, (error, names) => {
+          if (error === null) op.onResult(names.sort());
+          done(error);
+        });
+      case 'freeBytes':
+        return fs.statfs(op.path, (error, stats) => {
+          if (error === null) op.onResult(stats.bavail * stats.bsize);
+          done(error);
+        });
     }
   }
 

@@ -299,7 +299,9 @@ export class SharedDiskThread {
     const { positions } = this.#ring;
     switch (op.kind) {
       case 'read':
-        throw new Error(`a dedicated disk thread supports no reads: ${op.file.path}`);
+      case 'list':
+      case 'freeBytes':
+        throw new Error(`a dedicated disk thread supports no reads: ${diskOpErrorContext(op).path}`);
       case 'sync':
         this.#setOp(
           this.#skipSyncs ? ring.diskOpCode.nothing : ring.diskOpCode.sync,

@@ -1,6 +1,7 @@
 /** Records, for each disconnected peer, the last time at which this member's cluster had a leader without that peer. */
 import type { Clock } from '../../base/clock.ts';
 import type { MemberId } from '../../raft/types.ts';
+import type { AbsenceFile } from './absence-file.ts';
 import { byId, hasServedIn, leaderlessMs } from './decide.ts';
 import type { FencingTransport, Members, MemberTimes } from './evidence.ts';
 import type { Markers } from './markers.ts';
@@ -28,6 +29,7 @@ export class AbsenceLog {
    */
   readonly isComplete: boolean;
   readonly #options: AbsenceLogOptions;
+  readonly #file: AbsenceFile;
   readonly #until: Map<MemberId, number>;
   readonly #startedMs: number;
   #isCreated: boolean;
@@ -39,11 +41,13 @@ export class AbsenceLog {
     const { markers, members, memberId, clock } = options;
     this.#options = options;
     this.#until = markers.read('gone-on-without');
+    this.#file = markers.openAbsences();
     this.#startedMs = clock.mono();
     this.#isCreated = markers.has('gone-on-without');
     this.isComplete = this.#isCreated || members().length < 2 || !hasServedIn(members(), memberId);
-    // Reserve space for the file before the disk can fill up.
-    if (this.isComplete && !this.#isCreated) this.#save();
+    // Open the file, and reserve its space, before the disk can hang or fill up.
+    if (this.isComplete) this.#file.writeNow(this.#until);
+    this.#isCreated = this.isComplete;
   }
 
   /** For each absent member, how long ago the cluster last had a leader without it, in seconds. */
@@ -80,7 +84,8 @@ export class AbsenceLog {
   }
 
   close(): void {
-    if (this.#until.size > 0) this.#save();
+    if (this.#until.size > 0) this.#file.writeNow(this.#until);
+    this.#file.close();
   }
 
   get #nowSeconds(): number {
@@ -90,6 +95,6 @@ export class AbsenceLog {
   #save(): void {
     this.#savedSeconds = this.#nowSeconds;
     this.#isCreated = true;
-    this.#options.markers.tryWrite('gone-on-without', this.#until, { sync: false });
+    this.#file.writeInBackground(this.#until);
   }
 }

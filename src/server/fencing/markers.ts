@@ -7,8 +7,9 @@ import type { Disk } from '../../base/disk.ts';
 import type { Log } from '../../base/log.ts';
 import { replaceFile } from '../../base/replace-file.ts';
 import type { MemberId } from '../../raft/types.ts';
-import { readFileHeadText, tryUnlink } from '../../store/files.ts';
+import { readFileHeadText } from '../../store/files.ts';
 import { formatIdAsHex } from '../membership/ids.ts';
+import { AbsenceFile } from './absence-file.ts';
 import type { MemberTimes } from './evidence.ts';
 
 const titles = {
@@ -26,8 +27,6 @@ export const markerFileNames = Object.keys(titles) as readonly MarkerName[];
 
 /** Longest file that is read, in bytes: enough for several hundred members. */
 const fileBytesMax = 16_384;
-/** Size of the `AbsenceLog` file, in bytes. It is padded and overwritten in place, which works even on a full disk. */
-const reservedBytes = 1024;
 
 export class Markers {
   readonly #disk: Disk;
@@ -69,16 +68,7 @@ export class Markers {
    * @throws DiskError
    */
   write(name: MarkerName, members: MemberTimes | ReadonlySet<MemberId>, { sync = true } = {}): void {
-    const path = `${this.#dir}/${name}`;
-    const lines = 'get' in members ? formatMemberTimes(members) : [...members].map(formatIdAsHex);
-    const text = [titles[name], ...lines, ''].join('\n');
-    if (name !== 'gone-on-without') return replaceFile(this.#disk, path, utf8Bytes(text), { durable: sync });
-    const file = this.#disk.open(path, { write: true, create: true });
-    try {
-      file.write(utf8Bytes(text.padEnd(Math.max(reservedBytes, file.size()), '\n')), 0);
-    } finally {
-      file.close();
-    }
+    replaceFile(this.#disk, `${this.#dir}/${name}`, utf8Bytes(formatMarker(name, members)), { durable: sync });
   }
 
   /** @throws DiskError */
@@ -88,18 +78,34 @@ export class Markers {
 
   /** Like `write`, but a failure is only logged, once for each file. */
   tryWrite(...[name, ...rest]: Parameters<Markers['write']>): void {
-    const path = `${this.#dir}/${name}`;
     try {
       this.write(name, ...rest);
     } catch (error) {
-      // `gone-on-without` records when the cluster last had a leader without each peer. Delete it if it cannot be
-      // updated: its stale times would wrongly imply that the cluster has had no leader since.
-      if (name === 'gone-on-without') tryUnlink(this.#disk, path);
-      const message = 'failed to write a marker file: after a restart, this member may misjudge its peers';
-      if (!this.#warned.has(name)) this.#log.warn(message, { path, error: String(error) });
-      this.#warned.add(name);
+      this.#warn(name, error);
     }
   }
+
+  /** Returns the writer of the file `gone-on-without`, which opens it at its first write. */
+  openAbsences(): AbsenceFile {
+    const name = 'gone-on-without';
+    return new AbsenceFile(
+      this.#disk,
+      `${this.#dir}/${name}`,
+      (times) => formatMarker(name, times),
+      (error) => this.#warn(name, error),
+    );
+  }
+
+  #warn(name: MarkerName, error: unknown): void {
+    const message = 'failed to write a marker file: after a restart, this member may misjudge its peers';
+    if (!this.#warned.has(name)) this.#log.warn(message, { path: `${this.#dir}/${name}`, error: String(error) });
+    this.#warned.add(name);
+  }
+}
+
+function formatMarker(name: MarkerName, members: MemberTimes | ReadonlySet<MemberId>): string {
+  const lines = 'get' in members ? formatMemberTimes(members) : [...members].map(formatIdAsHex);
+  return [titles[name], ...lines, ''].join('\n');
 }
 
 /**

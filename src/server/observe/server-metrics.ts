@@ -6,7 +6,6 @@ import { Code } from '../../api/status.ts';
 import type { InternalRaftRequest, TxnRequest } from '../../api/gen/etcdserverpb.ts';
 import type { MethodDef } from '../../api/gen/methods.ts';
 import type { Clock } from '../../base/clock.ts';
-import { type Disk, DiskError } from '../../base/disk.ts';
 import {
   type Counter,
   exponentialBuckets,
@@ -624,16 +623,7 @@ export class ServerMetrics {
     );
   }
 
-  /** @param dirs  the directories that the member writes to; it exits if the disk of any of them is full */
-  bindDisk(disk: Pick<Disk, 'freeBytes'>, dirs: readonly string[]): void {
-    const free = (): number => {
-      try {
-        return Math.min(...dirs.map((dir) => disk.freeBytes(dir)));
-      } catch (error) {
-        if (!(error instanceof DiskError)) throw error;
-        return NaN;
-      }
-    };
+  bindDisk(free: () => number): void {
     this.registry.read(
       'tsetcd_disk_free_bytes',
       'gauge',

@@ -169,9 +169,9 @@ export class Snapshotter {
    * Removes the oldest `.snap` files and the oldest `.snap.db` files until `keep` of each are left (0: no limit).
    * Returns their names. Keeps the snapshot that a restart would use, and all newer files, since these may not be
    * recorded in the WAL yet.
+   * @param all  the names in the directory
    */
-  purge(keep: number): string[] {
-    const all = this.#disk.list(this.#dir);
+  purge(keep: number, all: readonly string[] = this.#disk.list(this.#dir)): string[] {
     // Regardless of `keep`, remove stores that were received from the leader but never installed, if they are older
     // than the newest recorded snapshot. They take the most space, and no restart will use them.
     const isUnused = (n: string): boolean =>

@@ -48,7 +48,7 @@ export interface WalReplay {
 }
 
 /** The names of all segments, oldest first. Ignores other files. */
-export function listWalSegments(disk: Disk, dir: string): WalSegmentName[] {
+export function listWalSegments(disk: Pick<Disk, 'list'>, dir: string): WalSegmentName[] {
   const segments: WalSegmentName[] = [];
   for (const name of disk.list(dir)) {
     const segment = parseWalSegmentName(name);

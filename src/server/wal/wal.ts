@@ -430,10 +430,11 @@ export class WAL {
    * Removes the oldest released segments until `keep` are left. Returns the names of those that are
    * being removed.
    * @param keep  0 for no limit (`--max-wals`).
+   * @param names  those in the directory
    */
-  purge(keep: number): string[] {
+  purge(keep: number, names?: readonly string[]): string[] {
     if (keep === 0 || this.#failed || this.#closed) return [];
-    const all = listWalSegments(this.#disk, this.#dir);
+    const all = listWalSegments(names === undefined ? this.#disk : { list: () => [...names] }, this.#dir);
     const held = (this.#segments[0] as WalSegmentHandle).sequence;
     const removed: string[] = [];
     for (const segment of all.slice(0, Math.max(0, all.length - keep))) {

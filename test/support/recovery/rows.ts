@@ -1,7 +1,7 @@
 /**
  * The client recovery tests form a table, with a row for each long-lived client object or command, and a column for
  * each fault. This file defines the rows. Each label begins with the name of the export under test, and `mayFail`
- * mirrors the table in docs/guides/client.md.
+ * mirrors the table in docs/reference/client-recovery.md.
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';

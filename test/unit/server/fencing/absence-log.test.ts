@@ -35,6 +35,27 @@ function start(): AbsenceLog {
   clock.every(1000, () => log.update());
   return log;
 }
+/** Lets a second pass, and its write finish. */
+function tick(): void {
+  clock.fire();
+  clock.drain();
+}
+/** Makes writes to the files that are opened from now on fail, once the resulting function is called. */
+function prepareWriteFailure(): () => void {
+  let isFailing = false;
+  const open = disk.open.bind(disk);
+  disk.open = (path, options) => {
+    const file = open(path, options);
+    const write = file.write.bind(file);
+    file.write = (...args) => {
+      if (isFailing) throw new DiskError({ code: 'EIO', op: 'write', path });
+      return write(...args);
+    };
+    // A disk thread would otherwise write to another handle.
+    return Object.assign(file, { held: undefined });
+  };
+  return () => void (isFailing = true);
+}
 const agos = (gone: AbsenceLog): (number | undefined)[] => ids.slice(1).map((id) => gone.secondsAgo.get(id));
 
 beforeEach(() => {
@@ -66,14 +87,14 @@ it('AbsenceLog reads the first version of its file format', () => {
 it('AbsenceLog keeps when each peer was last absent across a crash, to within 5 seconds', () => {
   clock.now = startMs;
   start();
-  clock.step();
+  tick();
   connected.delete(other);
-  clock.step();
+  tick();
   isLed = false;
-  clock.step();
+  tick();
   [isLed, clock.now] = [true, startMs + 10_000];
   connected.delete(third);
-  for (let i = 0; i < 4; i++) clock.step();
+  for (let i = 0; i < 4; i++) tick();
   expect(written()).toBe(sample.toString().replace(/17980995\d\d/g, '1798099560'));
   [connected, met] = [new Set(), []];
   clock.now = startMs + 60_000;
@@ -83,9 +104,9 @@ it('AbsenceLog keeps when each peer was last absent across a crash, to within 5 
 it('AbsenceLog writes its current state on close', () => {
   clock.now = startMs;
   const gone = start();
-  clock.step();
+  tick();
   connected.delete(other);
-  for (let i = 0; i < 4; i++) clock.step();
+  for (let i = 0; i < 4; i++) tick();
   gone.close();
   expect(written()).toContain('c0ffee 1798099555\n');
 });
@@ -94,7 +115,7 @@ it('AbsenceLog records nothing without a leader, or for unseen peers just after 
   met = [third];
   const gone = start();
   [isLed, connected] = [false, new Set()];
-  clock.step();
+  tick();
   expect(agos(gone)).toEqual([undefined, undefined]);
   isLed = true;
   expect(agos(gone)).toEqual([undefined, 0]);
@@ -104,12 +125,12 @@ it('AbsenceLog records nothing without a leader, or for unseen peers just after 
 
 it('AbsenceLog forgets a reconnected or removed member, including after a restart', () => {
   const gone = start();
-  clock.step();
+  tick();
   connected.clear();
   expect(agos(gone)).toEqual([0, 0]);
   connected.add(other);
   members = [1n, other];
-  clock.step();
+  tick();
   [connected, met] = [new Set(), []];
   expect(agos(start())).toEqual([undefined, undefined]);
 });
@@ -117,7 +138,7 @@ it('AbsenceLog forgets a reconnected or removed member, including after a restar
 it('AbsenceLog reports no future times after the clock is set back', () => {
   clock.now = startMs;
   const gone = start();
-  clock.step();
+  tick();
   connected.clear();
   expect(agos(gone)).toEqual([0, 0]);
   [clock.now, isLed] = [startMs - 3_600_000, false];
@@ -127,12 +148,12 @@ it('AbsenceLog reports no future times after the clock is set back', () => {
 it('AbsenceLog preallocates its file, so that updates need no disk space', () => {
   clock.now = startMs;
   const gone = start();
-  clock.step();
+  tick();
   const file = disk.open(`member/${absenceLogFileName}`, { write: false });
   const [size, sizes] = [file.size(), new Set<number>()];
   for (const id of [other, third]) {
     connected.delete(id);
-    clock.step();
+    tick();
     sizes.add(file.size());
   }
   gone.close();
@@ -142,10 +163,10 @@ it('AbsenceLog preallocates its file, so that updates need no disk space', () =>
 it('AbsenceLog is incomplete if a clustered member lacks the file, until there is a leader', () => {
   [clientUrls, isLed] = [['http://a:1'], false];
   expect(start().isComplete).toBe(false);
-  clock.step();
+  tick();
   expect(disk.list('member')).toEqual([]);
   isLed = true;
-  clock.step();
+  tick();
   expect(start().isComplete).toBe(true);
   disk.unlink(`member/${absenceLogFileName}`);
   members = [1n];
@@ -153,20 +174,19 @@ it('AbsenceLog is incomplete if a clustered member lacks the file, until there i
 });
 
 it('AbsenceLog deletes its file when it cannot be updated', () => {
-  const gone = start();
-  disk.open = () => {
-    throw new DiskError({ code: 'ENOSPC', op: 'open', path: absenceLogFileName });
-  };
+  const fail = prepareWriteFailure();
+  start();
+  fail();
   connected.clear();
-  gone.update();
+  tick();
   expect(disk.list('member')).toEqual([]);
 });
 
 it('AbsenceLog.secondsWithLeader counts up and resets when the leader is lost', () => {
   const gone = start();
-  clock.step();
+  tick();
   const first = gone.secondsWithLeader;
-  for (let i = 0; i < 3; i++) clock.step();
+  for (let i = 0; i < 3; i++) tick();
   expect(gone.secondsWithLeader - first).toBe(3);
   isLed = false;
   expect(gone.secondsWithLeader).toBe(0);
@@ -175,12 +195,13 @@ it('AbsenceLog.secondsWithLeader counts up and resets when the leader is lost', 
 });
 
 it('AbsenceLog warns only once about repeated write failures', () => {
+  const fail = prepareWriteFailure();
   const gone = start();
-  clock.step();
-  disk.removeTree('member');
+  tick();
+  fail();
   for (const id of [other, third]) {
     connected.delete(id);
-    clock.step();
+    tick();
   }
   expect([agos(gone), warnings]).toEqual([[0, 0], 1]);
 });
