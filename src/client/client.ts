@@ -259,7 +259,7 @@ export class Client {
   }
 
   /**
-   * Writes a value as JSON. A Map, a Set or a promise becomes `{}`, with a process warning.
+   * Writes a value as JSON. Throws a `TypeError` for what JSON cannot hold, such as a Map, a Set, a promise or NaN.
    * @throws TypeError for values that JSON cannot represent: undefined, functions, bigints,
    * circular objects
    */

@@ -86,6 +86,8 @@ function anonymousContext(options: SecureContextOptions): SecureContext {
   return cachedAnonymousContext.context;
 }
 
+export { preventChainLoop } from '../host/platform/peer-certificate.ts';
+
 /** Shared, since each probe has a context of its own. A remembered chain is checked against that context's CAs. */
 const sentChains = new SentChains();
 

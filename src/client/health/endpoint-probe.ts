@@ -14,7 +14,7 @@ import {
   expectedServerName,
   type ChannelTarget,
 } from '../../wire/channel-options.ts';
-import { ClientTlsContext } from '../../wire/client-tls.ts';
+import { ClientTlsContext, preventChainLoop } from '../../wire/client-tls.ts';
 import { Client } from '../client.ts';
 import { etcdErrorName } from '../errors.ts';
 import { keyUsageLimit } from '../../base/tls-info.ts';
@@ -24,7 +24,6 @@ import { waitAtMost } from '../timers.ts';
 import { describeInvalidPort, parseMemberUrl, portMax } from '../../base/text/member-url.ts';
 import { tlsServerName, bracketHost } from '../../base/host-port.ts';
 import { describeDialErrors, hostLookupOptions } from '../../wire/dial/host-lookup.ts';
-import { preventChainLoop } from '../../host/platform/peer-certificate.ts';
 
 /** Why an endpoint cannot be used. `login`: it answers, but requires a login. */
 export type ProbeFailureKind =

@@ -26,7 +26,7 @@ export class RevocationFile {
   #failure: string | undefined;
   #timer: NodeJS.Timeout | undefined;
 
-  /** @param onChange  called when a new version of the file has been parsed */
+  /** @param onChange  called when the list has changed */
   constructor(path: string, log: Log, onChange: () => void) {
     this.#onChange = onChange;
     this.#path = path;
