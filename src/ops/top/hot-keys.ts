@@ -1,5 +1,7 @@
 /** Finds the keys and prefixes that have recently changed most often, using bounded memory. */
 import { bytesToLatin1 } from '../../base/bytes.ts';
+import { argumentToBytes, bytesToArgument } from '../../base/text/quote.ts';
+import { findStem, foldMark, isBranch, manySiblings, splitLevels } from '../../bulk/key-groups.ts';
 
 /** Maximum number of distinct keys or prefixes that are counted in one interval; above this, rare ones are dropped. */
 const namesMax = 10_000;
@@ -40,22 +42,32 @@ export interface HotKeyCount {
   readonly changes: number;
 }
 
+type Interval = Readonly<Record<'keys' | 'folders' | 'stems', HeavyHitterCounter>>;
+
 /** Counts the changes of the last few intervals. */
 export class HotKeyTracker {
   readonly #kept: number;
-  #intervals: { readonly keys: HeavyHitterCounter; readonly folders: HeavyHitterCounter }[] = [newInterval()];
+  readonly #isGrouped: boolean;
+  #intervals: Interval[] = [newInterval()];
 
-  /** @param kept  the number of recent intervals whose counts are kept */
-  constructor(kept: number) {
+  /**
+   * @param kept  the number of recent intervals whose counts are kept
+   * @param isGrouped  whether prefixes are those of `key-groups.ts`, and not only those that end in a slash
+   */
+  constructor(kept: number, { isGrouped = false } = {}) {
     this.#kept = kept;
+    this.#isGrouped = isGrouped;
   }
 
   changed(key: Uint8Array): void {
-    const { keys, folders } = this.#intervals[0] ?? newInterval();
+    const { keys, folders, stems } = this.#intervals[0] ?? newInterval();
     const name = bytesToLatin1(key.subarray(0, nameBytesMax));
     keys.add(name);
+    const place = this.#isGrouped ? locateKey(name) : undefined;
+    if (place?.stem !== undefined) stems.add(place.stem);
+    const path = place?.folder ?? name;
     let level = 0;
-    for (let at = name.indexOf('/', 1); at >= 0 && level < levelsMax; at = name.indexOf('/', at + 1), level++)
+    for (let at = path.indexOf('/', 1); at >= 0 && level < levelsMax; at = path.indexOf('/', at + 1), level++)
       folders.add(name.slice(0, at + 1));
   }
 
@@ -78,13 +90,27 @@ export class HotKeyTracker {
       const above = name.slice(0, name.lastIndexOf('/', name.length - 2) + 1);
       largest.set(above, Math.max(largest.get(above) ?? 0, count));
     }
-    return hottest(
-      new Map([...sums].filter(([name, count]) => (largest.get(name) ?? 0) < count * dominantShare)),
-      most,
+    const folders = [...sums].filter(([name, count]) => (largest.get(name) ?? 0) < count * dominantShare);
+    return hottest(new Map([...folders, ...this.#listStems(sums)]), most);
+  }
+
+  /** The groups of siblings that say more than their folder, and more than their busiest key. */
+  #listStems(folders: ReadonlyMap<string, number>): [string, number][] {
+    if (!this.#isGrouped) return [];
+    const largest = new Map<string | undefined, number>();
+    for (const [name, count] of this.#sum('keys')) {
+      const { stem } = locateKey(name);
+      largest.set(stem, Math.max(largest.get(stem) ?? 0, count));
+    }
+    return [...this.#sum('stems')].filter(
+      ([name, count]) =>
+        count >= manySiblings &&
+        (largest.get(name) ?? 0) < count * dominantShare &&
+        count < (folders.get(locateKey(name).folder) ?? Infinity) * dominantShare,
     );
   }
 
-  #sum(what: 'keys' | 'folders'): Map<string, number> {
+  #sum(what: keyof Interval): Map<string, number> {
     const sums = new Map<string, number>();
     for (const interval of this.#intervals)
       for (const [name, count] of interval[what].counts) sums.set(name, (sums.get(name) ?? 0) + count);
@@ -92,8 +118,17 @@ export class HotKeyTracker {
   }
 }
 
-function newInterval(): { keys: HeavyHitterCounter; folders: HeavyHitterCounter } {
-  return { keys: new HeavyHitterCounter(), folders: new HeavyHitterCounter() };
+function newInterval(): Interval {
+  return { keys: new HeavyHitterCounter(), folders: new HeavyHitterCounter(), stems: new HeavyHitterCounter() };
+}
+
+/** The folder of a key, and the name of its group of siblings. All three are in latin1. */
+function locateKey(name: string): { readonly folder: string; readonly stem: string | undefined } {
+  const levels = splitLevels(bytesToArgument(Buffer.from(name, 'latin1')));
+  const stem = isBranch(levels.at(-1) ?? '') ? undefined : findStem(levels.pop() ?? '');
+  const toLatin1 = (text: string): string => bytesToLatin1(argumentToBytes(text));
+  const folder = toLatin1(levels.join(''));
+  return { folder, stem: stem === undefined ? undefined : folder + toLatin1(stem + foldMark) };
 }
 
 function hottest(counts: ReadonlyMap<string, number>, most: number): HotKeyCount[] {

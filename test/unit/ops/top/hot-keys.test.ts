@@ -20,6 +20,17 @@ describe('hot key tracking', () => {
     expect(first?.[1]).toBeLessThanOrEqual(10_000);
   });
 
+  it('HotKeyTracker groups siblings for a reader, unless their prefix already says it', () => {
+    const hot = new HotKeyTracker(1, { isGrouped: true });
+    for (let i = 0; i < 200; i++) hot.changed(Buffer.from(`/jfs\xfdA/${i}`, 'latin1'));
+    for (let i = 0; i < 100; i++) hot.changed(Buffer.from(`/pods/pod-${i}`));
+    for (let i = 0; i < 50; i++) hot.changed(Buffer.from('leader-key'));
+    expect(hot.folders(9)).toEqual([
+      { name: Buffer.concat([Buffer.from('/jfs\xfd', 'latin1'), Buffer.from('…')]), changes: 200 },
+      { name: Buffer.from('/pods/'), changes: 100 },
+    ]);
+  });
+
   it('HotKeyTracker reports the busiest keys and prefixes, and forgets them after two periods', () => {
     const hot = new HotKeyTracker(2);
     for (let i = 0; i < 100; i++) hot.changed(Buffer.from(`/registry/pods/default/pod-${i}`));

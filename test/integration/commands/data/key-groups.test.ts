@@ -1,0 +1,44 @@
+// Tests how `du` and `tree` group the keys of Patroni and JuiceFS on a terminal.
+import { beforeAll, expect, it } from 'vitest';
+import { CliFixture } from '../../../support/command-line.ts';
+
+let cli: CliFixture;
+const show = async (line: string, terminal = true): Promise<string[]> =>
+  (await cli.ok([...line.split(' '), '--no-pager'], { terminal })).trimEnd().split('\n');
+
+beforeAll(async () => {
+  cli = await CliFixture.open();
+  await cli.put({ '/service/shop/config': '{}', '/service/shop/leader': 'p1', '/jobs': '1' });
+  // The numbers include the byte of a slash.
+  for (let inode = 0; inode < 60; inode++)
+    await cli.member.client.put(Buffer.from(`/jfs\xfdA${String.fromCharCode(inode)}\0I`, 'latin1'), 'attributes');
+  await cli.member.client.put(Buffer.from('/jfs\xfdsetting', 'latin1'), '{}');
+});
+
+it('`du` shows one row for each application', async () => {
+  expect((await show('du')).slice(1).map((row) => row.split(/ +/).slice(-2).join(' '))).toEqual([
+    '61 "/jfs\\xfd…"',
+    '2 /service/',
+    '1 /jobs',
+    '64 total',
+  ]);
+});
+
+it('`tree` folds the keys of JuiceFS', async () => {
+  expect(await show('tree')).toEqual([
+    '/ (64)',
+    '├── "/jfs\\xfd…" (61)',
+    '├── /jobs',
+    '└── /service/ (2)',
+    '    └── shop/ (2)',
+    '        ├── config',
+    '        └── leader',
+  ]);
+});
+
+it.each(['du', 'tree'])('`%s` keeps its rows in a pipe, with --depth and with -w', async (command) => {
+  const piped = await show(command, false);
+  expect(piped.join()).not.toContain('…');
+  expect(await show(`${command} -w simple`)).toEqual(piped);
+  expect(await show(`${command} --depth=${command === 'du' ? 1 : 0}`)).toEqual(piped);
+});
