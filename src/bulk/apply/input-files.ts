@@ -17,6 +17,8 @@ const fileExtensions = /\.(ya?ml|json|jsonl|ndjson|env)$/i;
  */
 const explicitOnlyExtensions = /^\.env\.|\.(csv|tsv|properties|jsonc|json5)$/i;
 
+export const visibleNames = /^[^.]/;
+
 /** The input files for a path: the file itself, or the files in a directory, sorted by name. */
 export function listInputFiles(name: string, wanted = fileExtensions, depth = 0): string[] {
   if (name === '-') return [name];
@@ -26,14 +28,13 @@ export function listInputFiles(name: string, wanted = fileExtensions, depth = 0)
     if (!statSync(name).isDirectory()) return [name];
     const entries = readdirSync(name, { withFileTypes: true }).sort((a, b) => (a.name < b.name ? -1 : 1));
     return entries.flatMap((entry) => {
-      // Skip hidden files except `.env` files, since they belong to editors and version control.
-      if (entry.name.startsWith('.') && !/^\.env(\.|$)/.test(entry.name)) return [];
+      // Hidden files belong to editors and version control, except `.env` files.
+      if (entry.name.startsWith('.') && (wanted === visibleNames || !/^\.env(\.|$)/.test(entry.name))) return [];
       const path = join(name, entry.name);
-      return statSync(path).isDirectory()
-        ? listInputFiles(path, wanted, depth + 1)
-        : wanted.test(entry.name)
-          ? [path]
-          : [];
+      const stats = statSync(path);
+      if (stats.isDirectory()) return listInputFiles(path, wanted, depth + 1);
+      // Reading a named pipe would wait for ever.
+      return stats.isFile() && wanted.test(entry.name) ? [path] : [];
     });
   } catch (error) {
     if (error instanceof OperationError) throw error;

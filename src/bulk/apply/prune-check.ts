@@ -9,7 +9,8 @@ import type { DesiredKeyValue } from './desired-keys.ts';
 const keysInValuesMax = 1_000_000;
 
 export interface PruneFacts {
-  readonly wanted: readonly DesiredKeyValue[];
+  /** The pairs that were parsed from files, in which a slip of the syntax can hide a key. */
+  readonly parsed: readonly DesiredKeyValue[];
   readonly prefix: Uint8Array;
   /** The prefix that was added to the files' keys; may be empty. */
   readonly target: Uint8Array;
@@ -72,10 +73,10 @@ export class PruneCheck {
  * The keys that appear like an entry inside a value, with that value's location. An entry that is indented too far
  * becomes a part of the YAML block above it, and `name:value` without a space becomes the value of its parent.
  */
-function findKeysInValues({ wanted, prefix, target }: PruneFacts): Map<string, string> {
+function findKeysInValues({ parsed, prefix, target }: PruneFacts): Map<string, string> {
   const found = new Map<string, string>();
   const start = bytesToLatin1(prefix);
-  for (const { key, value, nesting, location } of wanted) {
+  for (const { key, value, nesting, location } of parsed) {
     const add = (name: string): void => {
       if (name.startsWith(start) && found.size < keysInValuesMax) found.set(name, location);
     };

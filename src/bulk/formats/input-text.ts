@@ -3,6 +3,7 @@ import { isUtf8 } from 'node:buffer';
 import { closeSync, fstatSync, openSync, readSync, writeSync } from 'node:fs';
 import { findInvalidUtf8Line, detectUtf16Bom } from '../../base/text/file-text.ts';
 import { openAnonymousTempFile } from '../../host/disk/anonymous-file.ts';
+import { formatIoError } from '../../base/text/io-error.ts';
 import { splitByteLines } from '../../base/text/lines.ts';
 import { OperationError } from '../../base/operation-error.ts';
 
@@ -42,6 +43,28 @@ function* readChunks(fd: number): Generator<Uint8Array, void> {
     if (n === 0) return;
     yield chunk.subarray(0, n);
   }
+}
+
+/**
+ * Reads a file, or `-` for standard input, without any conversion.
+ * @throws OperationError if it cannot be read, or has more than `inputTextBytesMax`
+ */
+export function readInputBytes(name: string): Uint8Array {
+  const chunks: Uint8Array[] = [];
+  let bytes = 0;
+  let opened: number | undefined;
+  try {
+    for (const chunk of readChunks(name === '-' ? 0 : (opened = openSync(name, 'r')))) {
+      chunks.push(chunk);
+      if ((bytes += chunk.length) > inputTextBytesMax) break;
+    }
+  } catch (error) {
+    throw new OperationError('io', formatIoError(error));
+  } finally {
+    if (opened !== undefined) closeSync(opened);
+  }
+  if (bytes > inputTextBytesMax) throw invalidInputError(`${name}: more than ${inputTextBytesMax} bytes`);
+  return Buffer.concat(chunks);
 }
 
 /** A pipe can be read only once, so copy its content to a temporary file. */

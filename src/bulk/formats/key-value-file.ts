@@ -85,7 +85,8 @@ function extractUnflattened(...[tree, name, options]: Parameters<typeof extractK
     if (!(error instanceof OperationError) || error.reason === 'encryptedBySops' || options.inExport === true)
       throw error;
     if (!isNestedMap(tree) || !isApplicationDocument(tree)) throw error;
-    const advice = '; to turn nested names into keys, pass --flatten to `import` or `apply`';
+    const advice =
+      '; to turn nested names into keys, pass --flatten to `import` or `apply`; to store the file as one value, use `apply --format raw --one --to KEY`';
     throw invalidInputError(error.message.replace(/$/m, advice), error.reason);
   }
 }
