@@ -13,6 +13,7 @@ import { processClock as clock } from '../../../../src/host/process-clock.ts';
 import { rangeOfPrefix } from '../../../../src/ops/mirror/compare.ts';
 import { DestinationWriter } from '../../../../src/ops/mirror/destination-writer.ts';
 import { MarkerLeases } from '../../../../src/ops/mirror/marker.ts';
+import { ContinuityLost } from '../../../../src/ops/mirror/side.ts';
 import { MirrorStatus } from '../../../../src/ops/mirror/status.ts';
 import { SyncMirror, type SyncMirrorOptions } from '../../../../src/ops/mirror/sync-mirror.ts';
 import { startMemoryTarget } from '../../../support/recovery/memory-target.ts';
@@ -571,19 +572,19 @@ describe.concurrent('make-mirror --sync', { timeout: 120_000 }, () => {
 });
 
 it('a mirror releases the writers of its earlier rounds', { timeout: 120_000 }, async (context) => {
-  const { source, destination, mirror, converged } = await setUp(context);
+  const { source, mirror, converged } = await setUp(context);
   const writers: WeakRef<DestinationWriter>[] = [];
   const { write } = DestinationWriter.prototype;
   context.onTestFinished(() => void (DestinationWriter.prototype.write = write));
   // A spy would retain its callers.
-  DestinationWriter.prototype.write = function (...args) {
+  DestinationWriter.prototype.write = async function (txns, update) {
     if (writers.at(-1)?.deref() !== this) writers.push(new WeakRef(this));
-    return write.apply(this, args);
+    // Only a round that follows the source renews its marker.
+    if (update?.markerLease !== undefined && txns.length > 0) throw new ContinuityLost('interrupted by the test');
+    return write.call(this, txns, update);
   };
   await mirror().ready();
   for (let round = 1; writers.length < 8; round++) {
-    // The loss of its state key makes the mirror compare the clusters again.
-    await destination.client.call(KV.deleteRange, { key: utf8Bytes('tsetcd-mirror/copy/b/') });
     await source.client.put('a/k', `${round}`);
     await converged();
   }
