@@ -51,10 +51,17 @@ export async function applyDiscovery(
 
 /** @throws BootstrapError if a member that was told to join would bootstrap a separate cluster */
 export function refuseIgnoredJoin(
-  { ignored = [], configFile }: RawServerOptions,
+  { ignored = [], configFile, given }: RawServerOptions,
   config: ServerConfig,
   disk: RealDisk,
 ): void {
+  // An empty variable is not given, and a template may leave the key of a file empty.
+  const isEmpty = configFile === undefined && given.has('join') && config.join === undefined;
+  if (isEmpty && !isDataDirInitialized(disk, resolveDataDirPaths(config)))
+    throw new BootstrapError(
+      '--join is empty, and this member has no data: give the client endpoints of the cluster to join, or leave out --join to bootstrap a new one',
+      { reason: 'emptyJoin' },
+    );
   const join = ignored.find((name) => name === '--join' || name === 'ETCD_JOIN');
   if (join === undefined || config.initialClusterState === 'existing') return;
   if (isDataDirInitialized(disk, resolveDataDirPaths(config))) return;

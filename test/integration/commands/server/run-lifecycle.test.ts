@@ -331,6 +331,17 @@ describe('cluster bootstrap', () => {
     expect([given.config.name, asked.splice(0)]).toEqual(['looked', ['looked', 'votes']]);
   });
 
+  it('an empty --join stops only the first start, and an empty variable none', async () => {
+    await ran(['--join', '']);
+    expect(exits.splice(0)).toEqual([1]);
+    expect(JSON.stringify(fatal)).toContain('emptyJoin');
+    await ran(['--name=first'], { ETCD_JOIN: '' });
+    expect(given.config.name).toBe('first');
+    wal(0);
+    await ran(['--name=restarted', '--join', '']);
+    expect({ name: given.config.name, exits }).toEqual({ name: 'restarted', exits: [] });
+  });
+
   it('discovery runs only on the first start', async () => {
     const words = ['--name=me', '--discovery-token=t', `--discovery-endpoints=http://${unreachableEndpoint}`];
     await ran(words);
