@@ -1,6 +1,6 @@
 /** Reads and edits the text of settings files, as their readers understand it. An edit keeps the rest of the text. */
-import { isMap, isScalar, isSeq, parseAllDocuments, parseDocument, visit, type YAMLSeq } from 'yaml';
-import { parseConfigYaml } from '../../server/config/config-yaml.ts';
+import { isMap, isScalar, isSeq, parseDocument, visit, type YAMLSeq } from 'yaml';
+import { parseConfigDocument, parseConfigYaml } from '../../server/config/config-yaml.ts';
 import type { MemberSettings } from './cluster-files.ts';
 
 /** Parses a member's configuration. The server ignores the case of keys, and prefers the one in lower case. */
@@ -12,20 +12,21 @@ export function parseMemberSettings(text: string): MemberSettings {
 
 /** Sets a top-level key of a YAML or JSON text, in place of the key `replaced` if that is there. */
 export function setSetting(text: string, key: string, value: string, replaced = key): string {
-  const root = parseAllDocuments(text, { version: '1.1', uniqueKeys: false })[0]?.contents;
+  const { document, toTextOffset } = parseConfigDocument(text);
+  const root = document?.contents;
   if (!isMap(root)) throw new Error('it has no settings');
   const entry = `${root.flow ? JSON.stringify(key) : key}: ${JSON.stringify(value)}`;
   const pairs = root.items.filter(
     (p) => isScalar(p.key) && [key, replaced].includes(String(p.key.value).toLowerCase()),
   );
   if (pairs.length === 0) {
-    const [start] = root.items[0]?.key.range ?? root.range;
+    const start = toTextOffset((root.items[0]?.key.range ?? root.range)[0]);
     const indent = /[ ]*$/.exec(text.slice(0, start))?.[0] ?? '';
     return `${text.slice(0, start)}${entry}${root.flow ? ',' : ''}\n${indent}${text.slice(start)}`;
   }
   return pairs.reduceRight((edited, pair) => {
-    const [start] = pair.key.range;
-    const end = start + text.slice(start, (pair.value ?? pair.key).range[1]).trimEnd().length;
+    const start = toTextOffset(pair.key.range[0]);
+    const end = start + text.slice(start, toTextOffset((pair.value ?? pair.key).range[1])).trimEnd().length;
     return edited.slice(0, start) + entry + edited.slice(end);
   }, text);
 }

@@ -81,6 +81,8 @@ export function parseConfigFile(path: string, source: ConfigFileSource): ConfigF
   }
   for (const setting of settings) {
     const raw = lookup(root, (setting.key as string).split('.'));
+    // As in etcd, an empty state counts as missing here, although the flag refuses it.
+    if (raw === '' && setting.name === 'initial-cluster-state') continue;
     if (raw !== undefined && raw !== null) values.set(setting.name, parseFileValue(setting, raw));
   }
   return { values, unknown: unknownKeys(root) };

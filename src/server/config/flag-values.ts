@@ -51,6 +51,7 @@ export function parseFlagValue(flag: ServerFlagDef, text: string): ServerFlagVal
       }
       return text;
     case 'string':
+      return text === '' && flag.name === 'log-format' ? flag.value : text;
     case 'ignored':
       return text;
   }
@@ -124,8 +125,8 @@ function parseOrigins(text: string): string[] {
 
 function parseGates(text: string): ReadonlyMap<string, boolean> {
   const gates = new Map<string, boolean>();
-  if (text === '') return gates;
   for (const part of text.split(',').map((p) => p.trim())) {
+    if (part === '') continue;
     const at = part.indexOf('=');
     if (at < 0) throw new FlagValueError(`missing bool value for ${part}`);
     const name = part.slice(0, at).trim();

@@ -107,9 +107,10 @@ function parseArgv(argv: readonly string[]): { given: Map<string, ServerFlagValu
     }
     if (flag.kind === 'ignored') continue;
     try {
-      // As in etcd, the last value of a repeated flag counts, except that quotas accumulate.
+      // As in etcd, the last value of a repeated flag counts, except that gates and quotas accumulate.
       const earlier = name === 'quota-prefix-bytes' ? ((given.get(name) ?? []) as readonly string[]) : [];
-      given.set(name, parseFlagValue(flag, [...earlier, text].join(',')));
+      const [before, value] = [given.get(name), parseFlagValue(flag, [...earlier, text].join(','))];
+      given.set(name, before instanceof Map && value instanceof Map ? new Map([...before, ...value]) : value);
     } catch (error) {
       if (!(error instanceof FlagValueError)) throw error;
       throw new ConfigError(

@@ -24,6 +24,13 @@ describe("a member's configuration", () => {
     expect(forbidBootstrap(edited)).toBe(edited);
   });
 
+  it('keeps lines that continue without indentation', () => {
+    const [before, after] = ['cipher-suites: [\nA,\nB\n]\n', '\nlog-outputs: [\nstderr]\nname: e1\n'];
+    const edited = setSetting(`${before}initial-cluster: "a=u,\nb=v"${after}`, 'join', 'u', 'initial-cluster');
+    expect(edited).toBe(`${before}join: "u"${after}`);
+    expect(parseMemberSettings(edited)).toMatchObject({ 'cipher-suites': ['A', 'B'], name: 'e1' });
+  });
+
   it.each([...spellings, 'initial-cluster-state: new\n'])('is changed once so that it cannot bootstrap: %j', (text) => {
     const edited = forbidBootstrap(text);
     expect(parseMemberSettings(edited)).toEqual({ ...parseMemberSettings(text), 'initial-cluster-state': 'existing' });

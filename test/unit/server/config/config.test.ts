@@ -392,3 +392,22 @@ it('--audit-log-prefixes audits a prefix after a comma and a space', () => {
   const { config } = buildServerConfig(read({ argv: ['--audit-log=a', '--audit-log-prefixes=app/, secrets/'] }));
   expect(config.audit?.prefixes).toEqual(['app/', ' secrets/', 'secrets/']);
 });
+
+describe('feature gates and empty values', () => {
+  it('merges repeated --feature-gates, where the last value of a gate wins', () => {
+    const gates = ['InitialCorruptCheck=true,LeaseCheckpoint=true,', ',CompactHashCheck=true', 'LeaseCheckpoint=false'];
+    const { featureGates } = config({ argv: gates.map((one) => `--feature-gates=${one}`) });
+    expect(Object.fromEntries(featureGates)).toMatchObject({
+      InitialCorruptCheck: true,
+      CompactHashCheck: true,
+      LeaseCheckpoint: false,
+    });
+  });
+
+  it('takes the default for an empty cluster state or log format', () => {
+    const given = { argv: ['--config-file=f'], file: "initial-cluster-state: ''\nlog-format: ''" };
+    expect(config(given).initialClusterState).toBe('new');
+    for (const options of [read(given), read({ argv: ['--log-format='] })])
+      expect(options.values.get('log-format')).toBe('json');
+  });
+});
