@@ -4,6 +4,7 @@ import { describeDialErrors, hostLookupOptions } from '../../wire/dial/host-look
 import type { Log } from '../../base/log.ts';
 import { discoverClients, formatSrvAddress, type DiscoveredEndpoint } from '../../host/srv.ts';
 import { memberCheckOptions } from '../../host/platform/certificate-rules.ts';
+import { preventChainLoop } from '../../host/platform/peer-certificate.ts';
 import { normalizePem } from '../../base/pem.ts';
 import { readRenewableFile } from '../../host/platform/read-renewable.ts';
 import { tlsServerName } from '../../base/host-port.ts';
@@ -67,7 +68,7 @@ function tlsFailure(
       resolve(failure);
     };
     socket.setTimeout(checkMs, () => done(`failed to connect ${formatSrvAddress(record)} (i/o timeout)`));
-    socket.once('secureConnect', () => done());
+    preventChainLoop(socket).once('secureConnect', () => done());
     describeDialErrors(socket).once('error', (error) =>
       done(`failed to connect ${formatSrvAddress(record)} (${error.message})`),
     );

@@ -8,6 +8,7 @@ import { Client } from '../../client/client.ts';
 import { ScrapedMetrics } from '../../client/health/metrics-text.ts';
 import type { ClientOptions } from '../../client/options.ts';
 import { waitAtMost } from '../../client/timers.ts';
+import { preventChainLoop } from '../../host/platform/peer-certificate.ts';
 import type { RemoteClusterSource, RemoteClusterView } from '../../server/membership/remote-cluster.ts';
 import { formatIdAsHex } from '../../server/membership/ids.ts';
 import { memberIdUrlPath } from '../../server/peer/peer-requests.ts';
@@ -139,6 +140,7 @@ export class PodCluster {
       ...hostLookupOptions,
       rejectUnauthorized: false,
     });
+    preventChainLoop(socket);
     const handshake = new Promise<boolean>((resolve) => {
       socket.on('secureConnect', () => resolve(true)).on('error', () => resolve(false));
     });

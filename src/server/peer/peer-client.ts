@@ -253,6 +253,7 @@ export class PeerClient {
     req.on('error', describeAllAttempts).once('socket', (socket) => {
       socket.setNoDelay(true);
       if (!socket.connecting) return;
+      preventChainLoop(socket);
       const timer = new DeferredTimeout(dialMs, () => req.destroy(new Error(`dial ${url}: i/o timeout`)));
       const done = (): void => timer.cancel();
       socket.once('connect', done);

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { createServer, type Server } from 'node:tls';
+import { createServer, type Server, TLSSocket } from 'node:tls';
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
 import { silentLog } from '../../../../src/base/log.ts';
 import { discoverSrvEndpoints } from '../../../../src/commands/cli/connection/srv-endpoints.ts';
@@ -58,6 +58,15 @@ it('discoverProxyEndpoints keeps only endpoints certified for the domain, unless
   expect(asked.mock.calls).toEqual(Array(3).fill(['cluster.test', 'of']));
   expect(await discoverProxyEndpoints({ ...flags, domain: '' }, silentLog)).toEqual([]);
   expect(asked).toHaveBeenCalledTimes(3);
+});
+
+it('discoverProxyEndpoints does not have Node read the chain, which never ends with cross-signed CAs', async () => {
+  vi.spyOn(srv, 'discoverClients').mockResolvedValue([found[0]]);
+  const read = vi.spyOn(TLSSocket.prototype, 'getPeerCertificate');
+  const flags = { domain: 'cluster.test', serviceName: '', insecure: false, caFile: ca };
+  expect(await discoverProxyEndpoints(flags, silentLog)).toEqual([found[0]]);
+  expect(read).toHaveBeenCalled();
+  expect(read).not.toHaveBeenCalledWith(true);
 });
 
 it('discoverSrvEndpoints keeps only TLS endpoints, unless insecure', async () => {

@@ -3,13 +3,15 @@ import { readFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:https';
 import { type AddressInfo, createServer as createNetServer, type Socket } from 'node:net';
 import { join } from 'node:path';
-import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
+import tls from 'node:tls';
+import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { type PeerHttpResponse, PeerClient } from '../../../../src/server/peer/peer-client.ts';
 import { TestCA } from '../../../support/certificates.ts';
 import { scratch } from '../../../support/member.ts';
 import { until } from '../../../support/wait.mjs';
 
 const temp = scratch();
+const authority = new TestCA(join(temp.dir, 'ca'));
 let server: Server;
 /** `paths` lists the server's requests. `connections` and `ended` count its opened and closed connections. */
 let paths: string[];
@@ -17,7 +19,7 @@ let connections: number;
 let ended: number;
 
 beforeAll(async () => {
-  const { cert, key } = new TestCA(join(temp.dir, 'ca')).issue('peer', { san: 'IP:127.0.0.1' });
+  const { cert, key } = authority.issue('peer', { san: 'IP:127.0.0.1' });
   server = createServer({ cert: readFileSync(cert), key: readFileSync(key) }, (request, response) => {
     paths.push(request.url ?? '');
     response.end('here');
@@ -66,6 +68,21 @@ it('PeerClient reuses its TLS connection to a verified server', async () => {
   expect((await ask(client)).error).toBeUndefined();
   client.close();
   await until('all connections to end', () => ended === connections);
+});
+
+it('PeerClient without TLS files does not have Node read the chain, which never ends with cross-signed CAs', async () => {
+  onTestFinished(() => void vi.restoreAllMocks());
+  // Stands in for the system's CAs.
+  const trusted = tls.createSecureContext({ ca: readFileSync(authority.ca) });
+  vi.spyOn(tls, 'createSecureContext').mockReturnValue(trusted);
+  const read = vi.spyOn(tls.TLSSocket.prototype, 'getPeerCertificate');
+  const urls = [`https://127.0.0.1:${(server.address() as AddressInfo).port}`];
+  const client = new PeerClient({ urls, dialMs: 5000, lookup: () => undefined, tls: undefined });
+  expect(String((await ask(client)).answer?.body)).toBe('here');
+  client.close();
+  await until('all connections to end', () => ended === connections);
+  expect(read).toHaveBeenCalled();
+  expect(read).not.toHaveBeenCalledWith(true);
 });
 
 it('PeerClient lets a TLS handshake take longer than the dial timeout', async () => {
