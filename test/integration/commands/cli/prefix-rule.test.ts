@@ -156,6 +156,28 @@ it('--one takes a key literally, as the refusal advises', async () => {
   expect(await run('rollback % --one --to=1', '')).toMatchObject({ code: 128 });
 });
 
+describe('every command with --one', () => {
+  const lines: Record<string, string> = {
+    apply: 'apply -f app.yaml --format=raw --to % --dry-run',
+    copy: 'copy % web --dry-run',
+    diff: 'diff % web',
+    export: 'export %',
+    rename: 'rename % web --dry-run',
+    rollback: 'rollback % --to=1 --dry-run',
+  };
+  const names = commands.filter(({ spec }) => spec.flags?.some(({ name }) => name === 'one')).map(({ name }) => name);
+
+  it.each(names)('`%s` selects no neighbour, and refuses an empty key', async (name) => {
+    await cli.put({ app: 'own' });
+    for (const key of ['app', 'app*']) {
+      const { code, stdout, stderr } = await run(`${lines[name]} --one`, key);
+      expect(code, stderr).toBeLessThanOrEqual(name === 'diff' ? 1 : 0);
+      expect(stdout + stderr).not.toMatch(/host|Error/);
+    }
+    expect(await run(`${lines[name]} --one`, '')).toMatchObject({ code: 128, stdout: '' });
+  });
+});
+
 it('a star in --namespace stands for plain bytes, or for no namespace', async () => {
   expect(await run('get app/host --namespace=* --print-value-only')).toMatchObject({ stdout: 'own\n', stderr: '' });
   expect(await run('export --namespace=app*')).toMatchObject({ stdout: expect.stringContaining('"-dev/'), stderr: '' });
