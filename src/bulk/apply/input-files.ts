@@ -33,8 +33,12 @@ export function listInputFiles(name: string, wanted = fileExtensions, depth = 0)
       const path = join(name, entry.name);
       const stats = statSync(path);
       if (stats.isDirectory()) return listInputFiles(path, wanted, depth + 1);
-      // Reading a named pipe would wait for ever.
-      return stats.isFile() && wanted.test(entry.name) ? [path] : [];
+      // Reading a stray named pipe would wait for ever.
+      if (wanted === visibleNames && !stats.isFile())
+        throw new OperationError('io', `${path} is not a regular file: move it out of the directory`, {
+          reason: 'notRegularFile',
+        });
+      return wanted.test(entry.name) ? [path] : [];
     });
   } catch (error) {
     if (error instanceof OperationError) throw error;

@@ -1,4 +1,5 @@
 // Tests `--format raw` and `--one` in `apply`, `diff` and `export`.
+import { execFileSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
@@ -54,6 +55,14 @@ describe('--format raw', () => {
     });
     await cli.put({ 'db/config': config.trimEnd() });
     expect((await run(diff)).stdout).toContain('}\\n"');
+  });
+
+  it('refuses a directory with a named pipe', async () => {
+    mkdirSync(join(dir, 'piped'));
+    execFileSync('mkfifo', [join(dir, 'piped/queue')]);
+    expect(await cli.failure(['apply', '-f', join(dir, 'piped'), '--format=raw'])).toMatchObject({
+      reason: 'notRegularFile',
+    });
   });
 
   it('is named by the refusal of a nested file', async () => {
