@@ -61,8 +61,8 @@ const nextIndexes = new Map<string, number>();
 
 /** `Array.from(keys, getText)` passes only an index. Unlike a TTL or a timeout, it counts up from 0. */
 function isRunningIndex(value: unknown, form: string): boolean {
-  // `put(key, value, ttl && { ttl })` may pass 0, which must not make a later TTL look like an index.
-  if (form.startsWith('client.put')) return value === 0;
+  // `put(key, value, 0)` must not make a later TTL look like an index.
+  if (form.startsWith('client.put')) return false;
   const next = nextIndexes.get(form) ?? 0;
   if (value === next) nextIndexes.set(form, next + 1);
   return Number.isInteger(value) && (value as number) >= 0 && (value as number) <= next;

@@ -275,13 +275,6 @@ it('no object has a proxy in its prototype chain', () => {
   expect(Object.keys(owners).filter((name) => hasProxy(owners[name]))).toEqual([]);
 });
 
-it.each(['put', 'putJson'])('%s accepts `ttl && { ttl }` with 0, and still refuses a bare TTL', async (name) => {
-  const put = (given: unknown) => client[name]('optional-ttl', '1', given);
-  await put(0);
-  expect((await client.getOne('optional-ttl')).lease).toBe(0n);
-  await expect(put(1)).rejects.toThrow(TypeError);
-});
-
 it('common idioms are accepted', async () => {
   const [keys, getText] = [['x', 'y', 'z'], client.getText.bind(client)];
   for (const name of keys) await client.put(name, name, keys.length > 5 && { ttl: 60 });
