@@ -1,5 +1,6 @@
 /** The console's API: JSON over POST, with a request type and a response type for each method. */
 import type { ClientLoad } from '../api/client-load.ts';
+import type { DenialSummary } from '../api/denial-summary.ts';
 import type { HealthFinding, MemberOverview } from '../client/health/cluster-health.ts';
 
 export type {
@@ -228,6 +229,7 @@ export interface ClusterOverview {
   readonly revision: number;
   readonly findings: readonly HealthFinding[];
   readonly clients?: readonly ClientLoad[] | undefined;
+  readonly denials?: readonly DenialSummary[] | undefined;
 }
 
 export interface LeaseSummary {

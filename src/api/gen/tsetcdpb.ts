@@ -284,11 +284,12 @@ export interface UsageResponse {
   quotas: PrefixUsage[];
   largestPrefixes: PrefixUsage[];
   renewers: LeaseRenewer[];
+  denials: DeniedCall[];
 }
 export const UsageResponse: ProtoCodec<UsageResponse> = /* @__PURE__ */ createProtoCodec<UsageResponse>({
   typeName: 'tsetcdpb.UsageResponse',
   create() {
-    return { clients: [], periodMs: 0, quotas: [], largestPrefixes: [], renewers: [] };
+    return { clients: [], periodMs: 0, quotas: [], largestPrefixes: [], renewers: [], denials: [] };
   },
   write(m, w) {
     if (m.clients !== undefined)
@@ -323,6 +324,13 @@ export const UsageResponse: ProtoCodec<UsageResponse> = /* @__PURE__ */ createPr
         LeaseRenewer.write(e, w);
         w.endMessage(mark);
       }
+    if (m.denials !== undefined)
+      for (const e of m.denials) {
+        w.varint32(50);
+        const mark = w.beginMessage();
+        DeniedCall.write(e, w);
+        w.endMessage(mark);
+      }
   },
   read(r, end) {
     const m = UsageResponse.create();
@@ -344,6 +352,142 @@ export const UsageResponse: ProtoCodec<UsageResponse> = /* @__PURE__ */ createPr
           break;
         case 42:
           m.renewers.push(LeaseRenewer.read(r, r.messageEnd()));
+          break;
+        case 50:
+          m.denials.push(DeniedCall.read(r, r.messageEnd()));
+          break;
+        default:
+          r.skip(tag);
+      }
+    }
+    r.leave(r.pos, end);
+    return m;
+  },
+});
+
+export interface DeniedCall {
+  user: string;
+  method: string;
+  key: Uint8Array;
+  rangeEnd: Uint8Array;
+  write: boolean;
+  count: number;
+  ageMs: number;
+  mayRead: boolean;
+  mayWrite: boolean;
+  role: string;
+  userExists: boolean;
+  nameTruncated: boolean;
+}
+export const DeniedCall: ProtoCodec<DeniedCall> = /* @__PURE__ */ createProtoCodec<DeniedCall>({
+  typeName: 'tsetcdpb.DeniedCall',
+  create() {
+    return {
+      user: '',
+      method: '',
+      key: empty,
+      rangeEnd: empty,
+      write: false,
+      count: 0,
+      ageMs: 0,
+      mayRead: false,
+      mayWrite: false,
+      role: '',
+      userExists: false,
+      nameTruncated: false,
+    };
+  },
+  write(m, w) {
+    if (m.user !== undefined && m.user.length !== 0) {
+      w.varint32(10);
+      w.string(m.user);
+    }
+    if (m.method !== undefined && m.method.length !== 0) {
+      w.varint32(18);
+      w.string(m.method);
+    }
+    if (m.key !== undefined && m.key.length !== 0) {
+      w.varint32(26);
+      w.bytes(m.key);
+    }
+    if (m.rangeEnd !== undefined && m.rangeEnd.length !== 0) {
+      w.varint32(34);
+      w.bytes(m.rangeEnd);
+    }
+    if (m.write === true) {
+      w.varint32(40);
+      w.varint32(m.write ? 1 : 0);
+    }
+    if (m.count !== undefined && m.count !== 0) {
+      w.varint32(48);
+      w.int64(m.count);
+    }
+    if (m.ageMs !== undefined && m.ageMs !== 0) {
+      w.varint32(56);
+      w.int64(m.ageMs);
+    }
+    if (m.mayRead === true) {
+      w.varint32(64);
+      w.varint32(m.mayRead ? 1 : 0);
+    }
+    if (m.mayWrite === true) {
+      w.varint32(72);
+      w.varint32(m.mayWrite ? 1 : 0);
+    }
+    if (m.role !== undefined && m.role.length !== 0) {
+      w.varint32(82);
+      w.string(m.role);
+    }
+    if (m.userExists === true) {
+      w.varint32(88);
+      w.varint32(m.userExists ? 1 : 0);
+    }
+    if (m.nameTruncated === true) {
+      w.varint32(96);
+      w.varint32(m.nameTruncated ? 1 : 0);
+    }
+  },
+  read(r, end) {
+    const m = DeniedCall.create();
+    r.enter();
+    while (r.pos < end) {
+      const tag = r.varint32();
+      switch (tag) {
+        case 10:
+          m.user = r.string();
+          break;
+        case 18:
+          m.method = r.string();
+          break;
+        case 26:
+          m.key = r.bytes();
+          break;
+        case 34:
+          m.rangeEnd = r.bytes();
+          break;
+        case 40:
+          m.write = r.bool();
+          break;
+        case 48:
+          m.count = r.int64();
+          break;
+        case 56:
+          m.ageMs = r.int64();
+          break;
+        case 64:
+          m.mayRead = r.bool();
+          break;
+        case 72:
+          m.mayWrite = r.bool();
+          break;
+        case 82:
+          m.role = r.string();
+          break;
+        case 88:
+          m.userExists = r.bool();
+          break;
+        case 96:
+          m.nameTruncated = r.bool();
           break;
         default:
           r.skip(tag);

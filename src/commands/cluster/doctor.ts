@@ -12,6 +12,7 @@ import { captureConnectionArgs } from './remedy-command.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { processClock } from '../../host/process-clock.ts';
 import { formatClientTable } from './client-table.ts';
+import { formatDenialLines } from './denial-lines.ts';
 
 /** Exit codes as in Nagios plugins. */
 const exitCodes: Readonly<Record<DoctorReport['verdict'], number>> = {
@@ -24,6 +25,9 @@ const exitCodes: Readonly<Record<DoctorReport['verdict'], number>> = {
 /** Timeout of one probe, ms, unless --command-timeout is shorter. */
 const probeTimeoutMsMax = 3_000;
 
+/** Enough for the newest 20 denials with their commands. */
+const denialLinesMax = 41;
+
 export const doctorCommand = defineCommand({
   name: 'doctor',
   args: '',
@@ -34,7 +38,7 @@ export const doctorCommand = defineCommand({
   permission: 'root',
   about: [
     'Checks the given endpoints and all members of their cluster: addresses, certificates, clocks, quorum, versions, space, disks, network, history and users. Each finding describes a problem and its remedy. The command is read-only, and finishes within seconds even if members are down.',
-    'The exit status follows the Nagios convention: 0 for OK, 1 for warnings, 2 for critical, and 3 if the members could not be checked, or `--deep` could compare no two members of the same etcd version. The first line is a summary. Skipped checks are marked `unseen` in the output. A `note` names a member that started after an unclean stop within the last hour, and does not affect the exit status.',
+    'The exit status follows the Nagios convention: 0 for OK, 1 for warnings, 2 for critical, and 3 if the members could not be checked, or `--deep` could compare no two members of the same etcd version. The first line is a summary. Skipped checks are marked `unseen` in the output. A `note` names a member that started after an unclean stop within the last hour, and `denied` a call that lacked a permission, with the command that would allow it. Neither affects the exit status.',
     'Heartbeat and election timeouts and weak passwords cannot be checked remotely. Two etcd followers may report a connection for up to 15 minutes after a firewall starts to drop it.',
   ],
   examples: [
@@ -107,7 +111,8 @@ async function examine(
   }
 }
 
-function formatReport({ verdict, members, spare, findings, unseen, notes = [], clients = [] }: DoctorReport): string {
+function formatReport(report: DoctorReport): string {
+  const { verdict, members, spare, findings, unseen, notes = [], clients = [], denials = [] } = report;
   const count = (severity: FindingSeverity): number => findings.filter((f) => f.severity === severity).length;
   const [critical, warnings] = [count('critical'), count('warning')];
   const found = [
@@ -125,6 +130,6 @@ function formatReport({ verdict, members, spare, findings, unseen, notes = [], c
   }
   for (const what of notes) lines.push(`${'note'.padEnd(8)}  ${what}`);
   for (const what of unseen) lines.push(`${'unseen'.padEnd(8)}  ${what}`);
-  lines.push(...formatClientTable(clients));
+  lines.push(...formatDenialLines(denials, denialLinesMax), ...formatClientTable(clients));
   return `${lines.join('\n')}\n`;
 }

@@ -13,6 +13,7 @@ import { idToHex } from '../bytes.ts';
 import type { ConsoleResponse, HealthFinding, MemberOverview, MemberStatus } from '../protocol.ts';
 import { type ConsoleRequest } from './request.ts';
 import { rankClients } from '../../api/client-ranking.ts';
+import { summarizeDenials } from '../../api/denials.ts';
 import { Usage, type UsageResponse } from '../../api/gen/tsetcdpb.ts';
 import type { ClientLoad } from '../../api/client-load.ts';
 import { mapWithConcurrency } from '../../bulk/map-concurrently.ts';
@@ -180,6 +181,7 @@ export async function handleClusterState({
     leader,
     revision,
     clients: sumOverMembers(reports.flatMap((report) => rankClients([report]))),
+    denials: summarizeDenials(reports.map(({ usage }) => usage)),
     findings: [...raised, ...diagnoseClusterHealth(members, leader)],
   };
 }

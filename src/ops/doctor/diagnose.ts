@@ -7,6 +7,8 @@ import { findMemberProblems } from './member-rules.ts';
 import { findConnectivityProblems } from './connectivity-rules.ts';
 import type { ClientLoad } from '../../api/client-load.ts';
 import { rankClients } from '../../api/client-ranking.ts';
+import type { DenialSummary } from '../../api/denial-summary.ts';
+import { summarizeDenials } from '../../api/denials.ts';
 import { findQuotaProblems, nameLargestPrefixes } from './usage-rules.ts';
 
 /** A client is listed if it costs as much as this many small calls per second. */
@@ -25,6 +27,8 @@ export interface DoctorReport {
   readonly notes?: readonly string[];
   /** The busiest clients, if any is busy. They do not affect the verdict. */
   readonly clients?: readonly ClientLoad[];
+  /** The calls that were denied in the last hour, if there are any. They do not affect the verdict. */
+  readonly denials?: readonly DenialSummary[];
 }
 
 export function diagnoseCluster(facts: DoctorFacts, program: string): DoctorReport {
@@ -37,6 +41,7 @@ export function diagnoseCluster(facts: DoctorFacts, program: string): DoctorRepo
   ].map((finding) => nameLargestPrefixes(c, finding));
   const reports = [...(facts.usage ?? [])].map(([id, usage]) => ({ member: c.nameOf(id), usage }));
   const clients = rankClients(reports, busyScoreMin);
+  const denials = summarizeDenials(facts.usage?.values() ?? [], (words) => c.command(words));
   const notes = listUncleanStarts(c);
   const findings = [
     ...found.filter((f) => f.severity === 'critical'),
@@ -55,5 +60,6 @@ export function diagnoseCluster(facts: DoctorFacts, program: string): DoctorRepo
     unseen: [...facts.unseen, ...listUncheckedCertificates(c)],
     ...(notes.length > 0 ? { notes } : {}),
     ...(clients.length > 0 ? { clients } : {}),
+    ...(denials.length > 0 ? { denials } : {}),
   };
 }

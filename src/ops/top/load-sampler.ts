@@ -14,6 +14,8 @@ import { canonicalEndpointAddress } from '../../wire/channel-options.ts';
 import { formatRpcError } from '../../client/rpc-error-text.ts';
 import type { ClientLoad } from '../../api/client-load.ts';
 import { rankClients } from '../../api/client-ranking.ts';
+import type { DenialSummary } from '../../api/denial-summary.ts';
+import { type CommandFormatter, summarizeDenials } from '../../api/denials.ts';
 import { Usage, type UsageResponse } from '../../api/gen/tsetcdpb.ts';
 
 /** Maximum number of members that are read; a longer list is a mistake. */
@@ -79,12 +81,15 @@ export interface ClusterLoad {
   readonly members: readonly MemberLoad[];
   /** The busiest clients. Only tsetcd members report them, and only to administrators. */
   readonly clients?: readonly ClientLoad[];
+  /** The calls that were denied in the last hour, if there are any. They are reported like `clients`. */
+  readonly denials?: readonly DenialSummary[];
 }
 
 export class ClusterLoadSampler {
   readonly #probeOptions: ProbeOptions;
   readonly #cluster: Client;
   readonly #clock: Pick<Clock, 'mono'>;
+  readonly #formatCommand: CommandFormatter | undefined;
   /** One client per endpoint, which keeps its connection and login. */
   readonly #clients = new Map<string, Client>();
   /**
@@ -97,7 +102,13 @@ export class ClusterLoadSampler {
   #leases: number | undefined;
   #leasesDue = 0;
 
-  constructor(probeOptions: ProbeOptions, cluster: Client, clock: Pick<Clock, 'mono'>) {
+  constructor(
+    probeOptions: ProbeOptions,
+    cluster: Client,
+    clock: Pick<Clock, 'mono'>,
+    formatCommand?: CommandFormatter,
+  ) {
+    this.#formatCommand = formatCommand;
     this.#clock = clock;
     this.#probeOptions = probeOptions;
     this.#cluster = cluster;
@@ -139,7 +150,12 @@ export class ClusterLoadSampler {
     await leases;
     const revision = Math.max(0, ...readings.map((r) => r.status?.header?.revision ?? 0));
     const clients = rankClients(readings.map(({ member, usage }) => ({ member: member.name, usage })));
-    return { at: new Date().toISOString(), revision, leases: this.#leases, members, clients };
+    const denials = summarizeDenials(
+      readings.map((r) => r.usage),
+      this.#formatCommand,
+    );
+    const load = { at: new Date().toISOString(), revision, leases: this.#leases, members, clients };
+    return denials.length === 0 ? load : { ...load, denials };
   }
 
   close(): void {

@@ -55,6 +55,10 @@ export interface AuthStore {
    * always allowed.
    */
   checkLease(info: AuthInfo | undefined, lease: bigint, write: boolean): Status | undefined;
+  /** The first key for which `checkLease` fails. */
+  findForbiddenLeaseKey(info: AuthInfo | undefined, lease: bigint, write: boolean): Uint8Array | undefined;
+  /** For each of these users that exists, the role that it shares with the fewest others; empty if it has none. */
+  findOwnRoles(usernames: Iterable<string>): ReadonlyMap<string, string>;
   /** Applies an auth request. The caller sets the revision in the result's header. */
   apply(request: InternalRaftRequest): ApplyResult;
   /**

@@ -210,6 +210,11 @@ export class BucketAuthStore implements AuthStore {
   }
 
   checkLease(info: AuthInfo | undefined, lease: bigint, write: boolean): Status | undefined {
+    const key = this.findForbiddenLeaseKey(info, lease, write);
+    return key === undefined ? undefined : this.checkRange(info, key, emptyBytes, write);
+  }
+
+  findForbiddenLeaseKey(info: AuthInfo | undefined, lease: bigint, write: boolean): Uint8Array | undefined {
     if (!this.#enabled || lease === 0n || this.checkAdmin(info) === undefined) return undefined;
     // A lease may have very many keys, while a user has few permissions. So after checking a key, skip all following
     // keys that the same permission covers.
@@ -217,13 +222,26 @@ export class BucketAuthStore implements AuthStore {
     while (from !== undefined) {
       const [key] = this.#backend.leaseKeys(lease, 1, from);
       if (key === undefined) return undefined;
-      const denied = this.checkRange(info, key, emptyBytes, write);
-      if (denied !== undefined) return denied;
+      if (this.checkRange(info, key, emptyBytes, write) !== undefined) return key;
       const { username } = mustExist(info, 'who may touch a key is somebody');
       const user = mustExist(this.#users.get(username), 'who may touch a key is a user');
       from = this.#permissionsOf(username, user).allowedUpTo(key, write);
     }
     return undefined;
+  }
+
+  findOwnRoles(usernames: Iterable<string>): ReadonlyMap<string, string> {
+    const holders = new Map<string, number>();
+    for (const { roles } of this.#users.values())
+      for (const role of roles) holders.set(role, (holders.get(role) ?? 0) + 1);
+    const found = new Map<string, string>();
+    for (const name of usernames) {
+      // Among equally shared roles, the one with the user's name comes first.
+      const rank = (role: string): number => 2 * (holders.get(role) ?? 0) - Number(role === name);
+      const roles = this.#users.get(name)?.roles;
+      if (roles !== undefined) found.set(name, [...roles].sort((a, b) => rank(a) - rank(b))[0] ?? '');
+    }
+    return found;
   }
 
   /** Whether the user has been granted this role; false if the user does not exist. */

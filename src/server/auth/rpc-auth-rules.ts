@@ -39,8 +39,13 @@ import type { AuthStore } from './auth-store.ts';
  */
 export type RpcAuthRequirement = 'open' | 'user' | 'admin' | 'keys' | 'lease' | 'own' | 'inner';
 
+export type RpcPermissionChecker = Pick<
+  AuthStore,
+  'enabled' | 'check' | 'checkRange' | 'checkAdmin' | 'checkUser' | 'checkLease'
+>;
+
 export interface RpcAuthScope {
-  readonly auth: AuthStore;
+  readonly auth: RpcPermissionChecker;
 }
 
 interface RpcAuthRule {
@@ -61,7 +66,7 @@ const admin: RpcAuthRule = { need: 'admin', refusal: ({ auth }, info) => auth.ch
 const inner: RpcAuthRule = { need: 'inner', refusal: () => undefined, anonymous: () => true };
 
 function keys<Req>(
-  refusal: (auth: AuthStore, info: AuthInfo | undefined, request: Req) => Status | undefined,
+  refusal: (auth: RpcPermissionChecker, info: AuthInfo | undefined, request: Req) => Status | undefined,
 ): RpcAuthRule {
   return { need: 'keys', refusal: ({ auth }, info, request) => refusal(auth, info, request) };
 }
@@ -76,7 +81,7 @@ function lease<Req>(
 }
 
 function own<Req>(
-  refusal: (auth: AuthStore, info: AuthInfo | undefined, request: Req) => Status | undefined,
+  refusal: (auth: RpcPermissionChecker, info: AuthInfo | undefined, request: Req) => Status | undefined,
 ): RpcAuthRule {
   return { need: 'own', refusal: ({ auth }, info, request) => refusal(auth, info, request) };
 }

@@ -27,6 +27,8 @@ import { GrpcHealthState } from './health.ts';
 import { beginRequestSpan } from '../observe/request-spans.ts';
 import type { FailableCall, RpcCaller } from './call-authorizer.ts';
 import { ClientTable } from '../observe/client-table.ts';
+import { DenialTable } from '../observe/denial-table.ts';
+import { findMissingPermissions } from '../auth/missing-permissions.ts';
 import { PrefixQuotas, type QuotaReservation, releaseQuota } from './sharing/prefix-quotas.ts';
 import { type ScheduledWrite, WriteScheduler } from './sharing/write-scheduler.ts';
 
@@ -99,6 +101,7 @@ export class ServiceContext {
   readonly table: GrpcHandlerTable;
   readonly health: GrpcHealthState;
   readonly clients: ClientTable;
+  readonly denials: DenialTable;
   readonly quotas: PrefixQuotas;
   readonly writes: WriteScheduler;
   /** The encoded cluster ID and member ID fields of the response header. */
@@ -119,6 +122,7 @@ export class ServiceContext {
     this.health = new GrpcHealthState(member.log);
     member.stall.onChange((state) => this.health.set(state === 'none', 'stall'));
     this.clients = new ClientTable(member.clock);
+    this.denials = new DenialTable(member.clock);
     this.quotas = new PrefixQuotas(member);
     this.writes = new WriteScheduler(member.clock, pendingWriteBytesMax(member.config));
     this.#authScope = { auth: member.auth };
@@ -309,8 +313,15 @@ export class ServiceContext {
     if (anonymous) return undefined;
     const refused = error ?? authorizeRpc(this.#authScope, method as unknown as MethodDef, info, request);
     if (refused === undefined) return info;
+    if (refused === errors.permissionDenied) this.#recordDenial(info, method as unknown as MethodDef, request);
     caller.fail(refused);
     return false;
+  }
+
+  /** Checks a denied call again to find what it lacks, so that allowed calls need not keep track. */
+  #recordDenial(info: AuthInfo | undefined, method: MethodDef, request: unknown): void {
+    if (info !== undefined)
+      this.denials.record(info.username, method, findMissingPermissions(this.member.auth, method, info, request));
   }
 
   /** Returns an error if users or roles have changed since the caller was authorized. Call this after a wait. */

@@ -4,6 +4,8 @@
  *
  * LeaseLeasesResponse { 1 header, 2 leases }, LeaseStatus { 1 ID }
  */
+import { errors } from '../../api/status.ts';
+import { emptyBytes } from '../../base/bytes.ts';
 import { writeBigVarint } from '../../base/varint.ts';
 import type { LeaseLeasesRequest, LeaseLeasesResponse } from '../../api/gen/etcdserverpb.ts';
 import { CooperativeScheduler, type CooperativeTask } from '../../base/slicing/cooperative-scheduler.ts';
@@ -45,6 +47,9 @@ export class LeaseListResponder {
     for (const id of lessor.ids()) {
       const denied = auth.checkLease(info, id, false);
       if (denied !== undefined) {
+        const key = auth.findForbiddenLeaseKey(info, id, false);
+        if (denied === errors.permissionDenied && info !== undefined && key !== undefined)
+          this.#context.denials.record(info.username, call.method, [{ key, rangeEnd: emptyBytes, write: false }]);
         call.fail(denied);
         return;
       }

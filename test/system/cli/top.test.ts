@@ -87,6 +87,10 @@ describe.each(kinds)('`tsetcd top` against %s', { timeout: 120_000 }, (kind) => 
       await t.waitForOutput('paused');
       t.type('p');
       await t.waitForOutput('every 0.5 s');
+      // Without job control, Ctrl-Z leaves the screen and returns at once.
+      t.type('\x1a');
+      await t.waitForOutput('\x1b[?1049l');
+      await t.waitForOutput('\x1b[?1049h');
       t.type('q');
       await t.waitForOutput('\x1b[?1049l');
       expect(await t.exit).toBe(0);

@@ -660,3 +660,19 @@ describe.skipIf(browserPath === undefined)('console users view', () => {
     }
   });
 });
+
+it.skipIf(browserPath === undefined)('the cluster page shows root a denied call as text, with its remedy', () =>
+  withUsers(async () => {
+    const admin = connect({ endpoints: [member.endpoint], username: 'root', password: 'secret' });
+    await admin.call(rpc.Auth.userAdd, { name: 'shop', password: 'secret' });
+    const shop = connect({ endpoints: [member.endpoint], username: 'shop', password: 'secret' });
+    await expect(shop.get(Buffer.from('<b>\xfd', 'latin1'))).rejects.toMatchObject({ reason: 'permissionDenied' });
+    for (const one of [admin, shop]) one.close();
+    const { page } = await openPage(browser, consoleUrl);
+    await login(page);
+    await page.getByRole('link', { name: 'Cluster' }).click();
+    const table = page.getByRole('table', { name: 'Denied in the last hour' });
+    await table.getByText('read access to the key "<b>\\xfd"').waitFor();
+    await table.getByText("tsetcd role grant-permission shop read $'<b>\\xfd'").waitFor();
+  }),
+);

@@ -4,7 +4,8 @@ import { type Permission, Permission_Type as PermissionType } from '../../../api
 import { Auth, KV, Lease, type MethodDef, Watch } from '../../../api/gen/methods.ts';
 import type { RaftRequest } from '../../../api/proposal.ts';
 import { RpcError } from '../../../api/status.ts';
-import { emptyBytes, equalBytes, isUnboundedRangeEnd, prefixEnd } from '../../../base/bytes.ts';
+import { describeRange, isAllKeys, type KeyRange } from '../../../api/key-range-text.ts';
+import { prefixEnd } from '../../../base/bytes.ts';
 import { quote } from '../../../base/text/quote.ts';
 import { userFromTokenOrCert } from '../../../console/certified-user.ts';
 import { UserPermissions } from '../../../server/auth/permissions.ts';
@@ -18,11 +19,6 @@ import { type CommandPath, findTrait } from '../spec.ts';
 const lookupMs = 2000;
 /** The number of keys or ranges that one list in a hint names. */
 const listedMax = 5;
-
-interface KeyRange {
-  readonly key: Uint8Array;
-  readonly rangeEnd: Uint8Array;
-}
 
 interface Needs {
   readonly ranges: (KeyRange & { readonly write: boolean })[];
@@ -134,18 +130,6 @@ function describeAccess(reads: readonly KeyRange[], writes: readonly KeyRange[])
   return Object.entries(groups)
     .flatMap(([kind, ranges]) => (ranges.length === 0 ? [] : `${kind} access to ${formatList(ranges)}`))
     .join(', and ');
-}
-
-const isAllKeys = ({ key, rangeEnd }: KeyRange): boolean =>
-  isUnboundedRangeEnd(rangeEnd) && (equalBytes(key, emptyBytes) || equalBytes(key, rangeEnd));
-
-function describeRange({ key, rangeEnd }: KeyRange): string {
-  if (rangeEnd.length === 0) return `the key ${quote(key)}`;
-  if (isAllKeys({ key, rangeEnd })) return 'all keys';
-  if (isUnboundedRangeEnd(rangeEnd)) return `all keys from ${quote(key)}`;
-  return equalBytes(rangeEnd, prefixEnd(key))
-    ? `the prefix ${quote(key)}`
-    : `the range [${quote(key)}, ${quote(rangeEnd)})`;
 }
 
 function formatList(items: readonly string[]): string {

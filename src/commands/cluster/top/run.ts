@@ -10,6 +10,7 @@ import { createStopSignal } from '../../process/signals.ts';
 import { parseOptionalPrefix } from '../../cli/flags/prefix-argument.ts';
 import { type HotKeyCount, HotKeyTracker } from '../../../ops/top/hot-keys.ts';
 import { type ClusterLoad, ClusterLoadSampler } from '../../../ops/top/load-sampler.ts';
+import { type DoctorConnectionArgs, formatRemedyCommand } from '../../../ops/doctor/remedy-command.ts';
 import { TerminalScreen } from './screen.ts';
 import { type HotKeysSummary, renderTopLines } from './view.ts';
 import { sleep } from '../../../base/sleep.ts';
@@ -27,6 +28,8 @@ const interrupted = 130;
 export interface TopOptions {
   readonly intervalMs: number;
   readonly json: boolean;
+  /** The connection flags, for the commands that `top` suggests. */
+  readonly called: Pick<DoctorConnectionArgs, 'flags' | 'typed'>;
 }
 
 /** Counts the changes that a watch delivers. */
@@ -65,6 +68,7 @@ export async function runTop(
     { client: await inv.clientOptions(), probeTimeoutMs, lookup: findHostAddresses },
     client,
     processClock,
+    (words) => formatRemedyCommand(inv.programName, words, { ...options.called, byVariable: false }, undefined),
   );
   try {
     await readings.next();
@@ -108,9 +112,9 @@ function runLiveView(
     };
     const screen = new TerminalScreen((key) => {
       if (key === 'q' || key === '\x03') finish(() => resolve(key === 'q' ? 0 : interrupted));
-      if (key !== 'p') return;
-      paused = !paused;
-      draw();
+      else if (key === '\x1a') screen.suspend();
+      else if (key === 'p') paused = !paused;
+      if (!over) draw();
     });
     createStopSignal().addEventListener('abort', () => finish(() => resolve(interrupted)));
     process.stdout.on('resize', draw);

@@ -1,6 +1,7 @@
 /** Redraws a full-screen page on the terminal, and reports keystrokes. */
 import { writeControlSequences } from '../../process/output.ts';
 import { escapeTextForTerminal } from '../../../base/text/quote.ts';
+import { refreshTerminalSize, suspendJob } from '../../../host/platform/signals.ts';
 import { openTerminalInput } from '../../../host/platform/terminal.ts';
 
 const escape = '\x1b[';
@@ -35,6 +36,16 @@ export class TerminalScreen {
   draw(lines: readonly string[]): void {
     const shown = lines.slice(0, this.rows).map((line) => `${escapeTextForTerminal(line)}${escape}K`);
     writeControlSequences(1, `${escape}H${shown.join('\r\n')}${escape}J`);
+  }
+
+  /** Does what Ctrl-Z does outside raw mode. Returns when the job continues. */
+  suspend(): void {
+    this.#input.setRawMode(false);
+    writeControlSequences(1, end);
+    suspendJob();
+    this.#input.setRawMode(true);
+    writeControlSequences(1, begin);
+    refreshTerminalSize();
   }
 
   close(): void {

@@ -4,6 +4,7 @@ import { quoteIfUnprintable, argumentToBytes } from '../../../base/text/quote.ts
 import type { HotKeyCount } from '../../../ops/top/hot-keys.ts';
 import type { ClusterLoad, MemberLoad } from '../../../ops/top/load-sampler.ts';
 import { formatClientTable } from '../client-table.ts';
+import { formatDenialLines } from '../denial-lines.ts';
 
 export interface TopViewData {
   readonly load: ClusterLoad;
@@ -74,9 +75,11 @@ export function renderTopLines({ load, changes }: TopViewData, { rows, columns: 
           `${nameOf(m)} ${m.role === 'away' ? 'is down' : m.isStalled === true ? 'is stalled' : 'is cut off'}: ${quoteIfUnprintable(argumentToBytes(m.away))}`,
         ],
   );
-  // Clients get at most half of the lines that are left.
-  const clientsMax = Math.max(0, Math.floor((rows - lines.length - down.length - 7) / 2));
-  const above = [head, '', ...lines, ...down, ...formatClientTable(load.clients?.slice(0, clientsMax) ?? []), ''];
+  const above = [head, '', ...lines, ...down];
+  // Denials, and then clients, get at most half of the lines that are left.
+  const halfOfRest = (): number => Math.max(0, Math.floor((rows - above.length - 5) / 2));
+  if (load.denials !== undefined) above.push('', ...formatDenialLines(load.denials, halfOfRest()));
+  above.push(...formatClientTable(load.clients?.slice(0, halfOfRest()) ?? []), '');
   return [...above, ...changeLines(changes, rows - above.length)];
 }
 

@@ -18,6 +18,7 @@ import { countVotersUp, isOutage } from './cluster-health.tsx';
 import { ErrorNotice, Notice, Pending, type Polled, Loaded } from '../components.tsx';
 import { t } from '../texts.ts';
 import { BusiestClients } from './busiest-clients.tsx';
+import { DeniedCalls } from './denied-calls.tsx';
 import { callConsoleApi } from '../api-client.ts';
 
 const isAboutSpace = ({ kind }: HealthFinding): boolean => kind === 'no-space' || kind === 'quota-near';
@@ -98,6 +99,7 @@ export function ClusterView({ me, cluster }: { me: CurrentUserInfo; cluster: Pol
           </>
         )}
       </DataTable>
+      <DeniedCalls denials={state.denials} />
       <BusiestClients clients={state.clients} />
       <h2>{t.cluster.plots}</h2>
       <p class="quiet">{t.cluster.plotAbout(state.revision)}</p>

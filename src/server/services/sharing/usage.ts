@@ -1,4 +1,4 @@
-/** The Usage service, a tsetcd extension: reports the busiest clients, who renews leases, and what fills the store. */
+/** The Usage service, a tsetcd extension: reports busy and denied clients, lease renewers, and what fills the store. */
 import { type PrefixUsage, Usage, type UsageRequest, type UsageResponse } from '../../../api/gen/tsetcdpb.ts';
 import { errors } from '../../../api/status.ts';
 import { equalBytes } from '../../../base/bytes.ts';
@@ -46,6 +46,7 @@ function* report(
       ...busiest,
       quotas: context.quotas.usage(),
       largestPrefixes,
+      denials: context.denials.report(member.auth),
       renewers: renewers.report(call.request.lease),
     });
 }
