@@ -24,20 +24,17 @@ wait_until_healthy() {
   done
 }
 
-is_leader() {
-  tsetcd endpoint status --endpoints "$1" -w fields |
-    awk '$1 == "\"MemberID\"" { id = $3 "" } $1 == "\"Leader\"" { leader = $3 "" } END { exit id == "" || id != leader }'
-}
+leader() { tsetcd endpoint status --endpoints "$all" -w csv | awk -F, '$9 == "true" { print $NF }'; }
 
 (($# > 0)) || fail "usage: $0 COMMAND [ARGUMENT...]"
 
-ids=() names=() urls=()
+names=() urls=()
 members=$(tsetcd member list -w simple)
 while IFS='|' read -r id state name _ client_urls is_learner; do
   [[ $state == started && $is_learner == false ]] || fail "Member $id is still joining: promote or remove it first."
-  ids+=("$id") names+=("$name") urls+=("${client_urls%%,*}")
+  names+=("$name") urls+=("${client_urls%%,*}")
 done <<<"${members//, /|}"
-((${#ids[@]} >= 3)) || fail "With fewer than three members, stopping one stops all writes."
+((${#names[@]} >= 3)) || fail "With fewer than three members, stopping one stops all writes."
 
 # The lock must survive each restart, so it needs the addresses of all members.
 all=$(IFS=, && echo "${urls[*]}")
@@ -80,16 +77,13 @@ WRAPPER
 done
 
 wait_until_healthy "before the first member"
-order=()
-for i in "${!ids[@]}"; do
-  if is_leader "${urls[i]}"; then order+=("$i"); else order=("$i" ${order[@]+"${order[@]}"}); fi
-done
-
-for i in "${order[@]}"; do
-  if is_leader "${urls[i]}"; then tsetcd move-leader "${ids[(i + 1) % ${#ids[@]}]}" --endpoints "$all"; fi
+i=$(printf '%s\n' "${names[@]}" | awk -v name="$(leader)" '$0 == name { print NR - 1; exit }')
+for _ in "${names[@]}"; do
+  i=$(((i + 1) % ${#names[@]}))
+  [[ $(leader) != "${names[i]}" ]] || tsetcd move-leader "${names[(i + 1) % ${#names[@]}]}" --endpoints "$all"
   echo "Maintaining ${names[i]}"
   PATH=$wrappers:$PATH ETCDCTL_ENDPOINTS=$all MEMBER_NAME=${names[i]} MEMBER_URL=${urls[i]} "$@" ||
     fail "Stopped at ${names[i]}: the command failed."
   wait_until_healthy "after ${names[i]}"
 done
-echo "Maintained ${#ids[@]} members"
+echo "Maintained ${#names[@]} members"

@@ -1,5 +1,5 @@
 import { AlarmRequest_AlarmAction as AlarmAction, AlarmType } from '../../api/gen/etcdserverpb.ts';
-import { KV, Maintenance } from '../../api/gen/methods.ts';
+import { Cluster, KV, Maintenance } from '../../api/gen/methods.ts';
 import { RpcError } from '../../api/status.ts';
 import { findLogins } from '../../base/text/secrets.ts';
 import { etcdErrorName } from '../../client/errors.ts';
@@ -110,7 +110,7 @@ const status = defineCommand({
   summary: 'Show the status of endpoints',
   about: [
     "Shows each endpoint's member ID, version, database size and size in use, quota, whether it is the leader or a learner, raft term and indexes, alarms, and downgrade status.",
-    'With -w grid, csv, jsonl or yaml, it also shows the tsetcd release.',
+    'With -w grid, csv, jsonl or yaml, it also shows the member name and the tsetcd release.',
   ],
   examples: [
     { command: 'endpoint status -w table', about: 'the given endpoints, as a table' },
@@ -118,12 +118,26 @@ const status = defineCommand({
   ],
   async run(inv) {
     const list: ResponsesByKind['endpointStatus'][number][] = [];
+    // A learner does not list the members, so its name comes from another endpoint.
+    const names = new Map<bigint, string>();
     const failure = await queryEachEndpoint(inv, 'status', async (client, endpoint) => {
       const status = await client.call(Maintenance.status, {}, { timeoutMs: inv.commandTimeoutMs });
       const isRequested = !sharedFormats.includes((await inv.printer()).format);
-      list.push({ endpoint, status, release: isRequested ? await fetchTsetcdVersion(inv, endpoint) : undefined });
+      if (!isRequested) return void list.push({ endpoint, status });
+      const [release, members] = await Promise.all([
+        fetchTsetcdVersion(inv, endpoint),
+        client.call(Cluster.memberList, { linearizable: false }, { timeoutMs: inv.commandTimeoutMs }).then(
+          (response) => response.members,
+          () => [],
+        ),
+      ]);
+      for (const { ID, name } of members) names.set(ID, name);
+      list.push({ endpoint, status, release });
     });
-    inv.print('endpointStatus', list);
+    inv.print(
+      'endpointStatus',
+      list.map((s) => ({ ...s, name: names.get(s.status.header?.memberId ?? 0n) })),
+    );
     return failure === undefined ? 0 : ExitCode.Error;
   },
 });

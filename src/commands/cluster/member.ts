@@ -13,7 +13,7 @@ import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 import { type FlagSpec, defineCommand } from '../cli/spec.ts';
 import { type ResponseWithMessage, responseWithMessage } from '../printers/response-kinds.ts';
-import { mapNumberParseError, parseUint64 } from '../../base/text/go-numbers.ts';
+import { resolveMemberArgument } from './member-argument.ts';
 import { quote } from '../../base/text/quote.ts';
 import { createEndpointClient } from './each-endpoint.ts';
 import { isMemberUnreachableError, listMembers, listMembersRejectingProxy } from '../../ops/list-members.ts';
@@ -50,11 +50,9 @@ const reportMemberChange = (
   );
 
 /** @throws CommandError */
-function memberId(inv: CommandInvocation): bigint {
-  const text = inv.onlyArg('member ID is not provided');
-  return mapNumberParseError(
-    () => parseUint64(text, 16),
-    (why) => badArgsError(`bad member ID arg (${why}), expecting ID in Hex`),
+function resolveMember(inv: CommandInvocation): Promise<bigint> {
+  return resolveMemberArgument(inv, inv.onlyArg('member ID is not provided'), (why) =>
+    badArgsError(`bad member ID arg (${why}), expecting ID in Hex`),
   );
 }
 
@@ -310,10 +308,10 @@ async function checkLearnerRunning(inv: CommandInvocation<ConfirmationFlags>, id
 
 const promote = defineCommand({
   name: 'promote',
-  args: '<memberID>',
+  args: '<member>',
   summary: 'Promote a learner to a voting member',
   longWork: { afterInterrupt: 'The learner may have been promoted: check with `member list`.' },
-  about: ['Promotes a learner that has caught up with the leader to a voting member.'],
+  about: ['Promotes a learner, given by name or ID, that has caught up with the leader to a voting member.'],
   examples: [
     { command: 'member promote 8e9e05c52164694d', about: 'by its ID' },
     { command: 'member promote 8e9e05c52164694d -w json', about: 'prints the resulting member list as JSON' },
@@ -321,7 +319,7 @@ const promote = defineCommand({
   flags: [...confirmationFlags],
   complete: ['members'],
   async run(inv) {
-    const id = memberId(inv);
+    const id = await resolveMember(inv);
     const plan: MemberCommandPlan = {
       action: (members) => `promote member ${formatUnpaddedHexId(id)}${memberLabel(members, id)}, to a voter`,
       change: { what: 'promote', id },
@@ -345,10 +343,10 @@ const removalOverride = '. `doctor` shows what to fix first. To proceed anyway, 
 
 const remove = defineCommand({
   name: 'remove',
-  args: '<memberID>',
+  args: '<member>',
   summary: 'Remove a member',
   about: [
-    'Removes a member permanently. Its ID and its data directory cannot be used again.',
+    'Removes a member, given by name or ID, permanently. Its ID and its data directory cannot be used again.',
     'tsetcd refuses a removal that would leave the cluster without a quorum. When it is invoked as etcdctl, or through a gRPC proxy, it leaves that check to the cluster.',
   ],
   examples: [
@@ -366,7 +364,7 @@ const remove = defineCommand({
   ],
   complete: ['members'],
   async run(inv) {
-    const id = memberId(inv);
+    const id = await resolveMember(inv);
     const plan: MemberCommandPlan = {
       action: (members) =>
         `remove member ${formatUnpaddedHexId(id)}${memberLabel(members, id)}, from a cluster of ${members.length}`,
@@ -391,9 +389,9 @@ const remove = defineCommand({
 
 const update = defineCommand({
   name: 'update',
-  args: '<memberID>',
+  args: '<member>',
   summary: 'Change the peer URLs of a member',
-  about: ['Changes the URLs at which the other members reach this member.'],
+  about: ['Changes the URLs at which the other members reach this member, which is given by name or ID.'],
   examples: [
     { command: 'member update 8e9e05c52164694d --peer-urls=https://10.0.0.1:2380', about: 'a new address' },
     { command: 'member update 8e9e05c52164694d --peer-urls=http://a:2380,http://b:2380', about: 'several' },
@@ -401,9 +399,10 @@ const update = defineCommand({
   flags: [peerUrls, ...confirmationFlags],
   complete: ['members'],
   async run(inv) {
-    const id = memberId(inv);
     const urls = inv.flags.string('peer-urls');
-    if (urls === '') throw badArgsError('member peer urls not provided');
+    // etcdctl reports a bad ID first. A name needs the cluster, which a usage error should not wait for.
+    const id = urls === '' && inv.isTsetcd && inv.args.length === 1 ? undefined : await resolveMember(inv);
+    if (id === undefined || urls === '') throw badArgsError('member peer urls not provided');
     await inv.client();
     const peerURLs = checkPeerUrls(urls.split(','));
     warnOfUnusablePeerUrls(peerURLs);
@@ -426,6 +425,8 @@ export const memberCommand = defineCommand({
   group: 'Cluster maintenance commands',
   summary: 'Manage cluster membership',
   permission: 'root',
-  about: ['Lists, adds, updates and removes members, and promotes learners.'],
+  about: [
+    'Lists, adds, updates and removes members, and promotes learners. When invoked as etcdctl, the commands take only IDs, not names.',
+  ],
   commands: [add, list, promote, remove, update],
 });

@@ -5,17 +5,19 @@ import { badArgsError } from '../process/exit.ts';
 import { rpcErrorToCommandError } from '../cli/errors/rpc-failure.ts';
 import { defineCommand } from '../cli/spec.ts';
 import { responseWithMessage } from '../printers/response-kinds.ts';
-import { mapNumberParseError, parseUint64 } from '../../base/text/go-numbers.ts';
+import { resolveMemberArgument } from './member-argument.ts';
 import { createEndpointClient } from './each-endpoint.ts';
 import { formatUnpaddedHexId } from '../../base/text/hex-id.ts';
 
 export const moveLeaderCommand = defineCommand({
   name: 'move-leader',
-  args: '<memberID>',
+  args: '<member>',
   group: 'Cluster maintenance commands',
   summary: 'Transfer leadership to another member',
   permission: 'root',
-  about: ['Transfers leadership to another voting member. The current leader must be one of the given endpoints.'],
+  about: [
+    'Transfers leadership to another voting member, given by name or ID; when invoked as etcdctl, only by ID. The current leader must be one of the given endpoints.',
+  ],
   examples: [
     { command: 'move-leader 91bc3c398fb3c146', about: 'to the member with this ID' },
     {
@@ -26,7 +28,7 @@ export const moveLeaderCommand = defineCommand({
   complete: ['members'],
   async run(inv) {
     const text = inv.onlyArg('move-leader command needs 1 argument');
-    const target = mapNumberParseError(() => parseUint64(text, 16), badArgsError);
+    const target = await resolveMemberArgument(inv, text, badArgsError);
     inv.readEnvironment();
     const { endpoints } = await inv.clientOptions();
     await inv.client();

@@ -197,7 +197,8 @@ export function createJsonLineFormat(style: JsonStyle, write: (json: string) => 
           : `[${list
               .map((s) => {
                 const release = s.release === undefined ? '' : `,"Tsetcd":${quoteJsonString(s.release)}`;
-                return `{"Endpoint":${quoteJsonString(s.endpoint)},"Status":${message('StatusResponse', s.status)}${release}}`;
+                const name = s.name === undefined ? '' : `,"Name":${quoteJsonString(s.name)}`;
+                return `{"Endpoint":${quoteJsonString(s.endpoint)},"Status":${message('StatusResponse', s.status)}${release}${name}}`;
               })
               .join(',')}]`,
       ),

@@ -31,6 +31,8 @@ export interface EndpointStatus {
   readonly status: StatusResponse;
   /** The tsetcd version, if the member reports it; only for formats that can show it. */
   readonly release?: string | undefined;
+  /** The member's name; likewise. */
+  readonly name?: string | undefined;
 }
 
 export interface EndpointHealth {

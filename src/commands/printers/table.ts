@@ -6,6 +6,12 @@ import type { OutputFormat } from './response-kinds.ts';
 import { formatUnpaddedHexId } from '../../base/text/hex-id.ts';
 import type { PrintOptions } from './print-options.ts';
 
+/** The columns of `endpoint status` that etcdctl lacks. They come last, so that the others keep their positions. */
+const extraStatusColumns = [
+  ['tsetcd', 'release'],
+  ['name', 'name'],
+] as const;
+
 export const endpointStatusHeader = [
   'endpoint',
   'ID',
@@ -49,18 +55,17 @@ export function createEtcdctlTableFormat(draw: DrawTable, bytes?: (size: number)
         list.map((h) => [h.endpoint, String(h.health), formatDuration(h.tookMs), h.error]),
         false,
       ),
-    endpointStatus: (list) =>
-      list.some((s) => s.release !== undefined)
-        ? draw(
-            [...endpointStatusHeader, 'tsetcd'],
-            list.map((s) => [...endpointStatusCells(s.endpoint, s.status, bytes), s.release ?? '']),
-            true,
-          )
-        : draw(
-            endpointStatusHeader,
-            list.map((s) => endpointStatusCells(s.endpoint, s.status, bytes)),
-            true,
-          ),
+    endpointStatus: (list) => {
+      const extras = extraStatusColumns.filter(([, field]) => list.some((s) => s[field] !== undefined));
+      draw(
+        [...endpointStatusHeader, ...extras.map(([title]) => title)],
+        list.map((s) => [
+          ...endpointStatusCells(s.endpoint, s.status, bytes),
+          ...extras.map(([, field]) => s[field] ?? ''),
+        ]),
+        true,
+      );
+    },
     endpointHashKv: (list) =>
       draw(
         ['endpoint', 'hash', 'hash revision'],

@@ -181,7 +181,6 @@ describe('a mistake in the command line', () => {
     ['get k --json', '-w json'],
     ['get k -o json', '-w json'],
     ['get k --nope --error-format json', '"reason":"unknownFlag"'],
-    ['member remove m1 --error-format json', 'member list'],
     ['server --port 1', '--listen-client-urls'],
     ['server --data-dri d', '--data-dir'],
     ['lock j true --timeout 30s up', 'put -- between'],

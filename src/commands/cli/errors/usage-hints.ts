@@ -16,8 +16,6 @@ export function usageHint(
   if (/^unknown flag: --(json|yaml|output|format)$|^unknown shorthand flag: 'o' in -o(=?(json|yaml))?$/.test(message))
     return `choose the output format with -w, as in \`-w ${message.endsWith('yaml') ? 'yaml' : 'json'}\``;
   if (message === 'unknown flag: --share-lease') return 'use --include-leased';
-  if (message.startsWith('bad member ID arg'))
-    return 'name a member by its ID, which is the first column of `member list`';
   if (message.startsWith('unknown shorthand flag') && command === 'put')
     return 'a value that begins with a dash needs -- before it: `put KEY -- -1`';
   if (/^unknown shorthand flag: .* in -[a-z-]{4,}(=|$)/.test(message)) return 'long flags begin with two dashes';

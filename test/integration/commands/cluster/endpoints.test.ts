@@ -233,7 +233,7 @@ describe('move-leader', () => {
       stdout: 'Leadership transferred from b to fe\n',
       stderr: '',
     });
-    expect([target, a.requests, b.requests]).toEqual([0xfen, ['Status'], ['Status', 'MoveLeader']]);
+    expect([target, a.requests, b.requests]).toEqual([0xfen, ['MemberList', 'Status'], ['Status', 'MoveLeader']]);
     expect(await line(['move-leader', 'fe'], { env: { ETCDCTL_ENDPOINTS: a.endpoint } })).toMatchObject({
       code: 128,
       stderr: `Error: no leader endpoint given at [${a.endpoint}]\n`,
@@ -243,7 +243,7 @@ describe('move-leader', () => {
       code: 1,
       stderr: `Error: ${errors.badLeaderTransferee.message}\n`,
     });
-    expect(await line(['move-leader', 'xyz'])).toMatchObject({
+    expect(await line(['move-leader', 'xyz'], { program: 'etcdctl' })).toMatchObject({
       code: 128,
       stderr: 'Error: strconv.ParseUint: parsing "xyz": invalid syntax\n',
     });
@@ -356,7 +356,6 @@ describe('member', () => {
     [['add', 'm2', 'http://a:1'], 'too many arguments, did you mean --peer-urls=http://a:1'],
     [['remove'], 'member ID is not provided'],
     [['promote', '1', '2'], 'member ID is not provided'],
-    [['update', 'xyz'], 'bad member ID arg (strconv.ParseUint: parsing "xyz": invalid syntax), expecting ID in Hex'],
     [['update', '1'], 'member peer urls not provided'],
   ])('%j exits with status 128 and sends no request', async (words, why) => {
     expect(await line(['member', ...words])).toMatchObject({ code: 128, stdout: '', stderr: `Error: ${why}\n` });
