@@ -94,7 +94,7 @@ async function deleteIfUnmodified(
   if (answer !== undefined) return answer;
   throw new CommandError(
     ExitCode.Error,
-    `nothing was deleted: the keys changed ${guard === 'modRevision' ? 'while the prompt was open' : 'after they were counted'}. Run the command again`,
+    `nothing was deleted: the keys changed ${guard === 'modRevision' ? 'while the prompt was open' : 'after they were counted'}. Run the command again${guard === 'modRevision' ? ', with --yes if they change all the time' : ''}`,
     { reason: 'keyChanged' },
   );
 }

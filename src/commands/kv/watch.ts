@@ -231,6 +231,8 @@ function namesOf(env: NodeJS.ProcessEnv): { readonly key: string; readonly range
 
 /** Reads commands from standard input while watches are running. */
 async function runInteractiveWatch(inv: CommandInvocation<WatchFlags>, env: NodeJS.ProcessEnv): Promise<number> {
+  for (const name of ['count', 'for', 'times'] as const)
+    if (inv.flags.given(name)) throw badArgsError(`--${name} does not work with --interactive: leave out one of them`);
   const watches = await openWatchClient(inv);
   const printer = await inv.printer();
   let failed: ((error: unknown) => void) | undefined;

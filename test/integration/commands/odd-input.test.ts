@@ -31,6 +31,13 @@ it.skipIf(process.platform === 'win32').each([
   expect(job.output()).toMatch(/^Error: .*\n$/);
 });
 
+it.each(['--count=1', '--for=1s', '--times'])('`watch -i` refuses %s instead of ignoring it', async (flag) => {
+  expect(await cli.run(['watch', '-i', flag])).toMatchObject({
+    code: 128,
+    stderr: expect.stringContaining('--interactive'),
+  });
+});
+
 it('`watch` with three keys watches the first, as etcdctl does, and warns', async () => {
   const revision = await cli.put({ a1: '1', a: '2' });
   expect(await cli.run(['watch', 'a', 'b', 'c', `--rev=${revision - 1}`, '--count=1'])).toMatchObject({
