@@ -70,7 +70,7 @@ elif [ -n "$add_members" ]; then
   echo 'Warning: authentication is off. To enable it, run this script without --add-members.' >&2
 else
   for user in root backup app; do tsetcd user list | grep -qx $user || tsetcd user add $user --no-password; done
-  tsetcd role list | grep -qx app || tsetcd role add app
+  for role in root app; do tsetcd role list | grep -qx $role || tsetcd role add $role; done
   tsetcd role grant-permission app readwrite app/ --prefix
   tsetcd user grant-role app app
   tsetcd user grant-role backup root

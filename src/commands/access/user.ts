@@ -1,4 +1,8 @@
 import { Auth } from '../../api/gen/methods.ts';
+import { enumName } from '../../api/enum-name.ts';
+import { Permission_Type as PermissionType } from '../../api/gen/authpb.ts';
+import { describeRange } from '../../api/key-range-text.ts';
+import { effectivePermissions } from '../../api/role-permissions.ts';
 import { confirmationFlags, confirmAction, confirmWithPreview } from '../cli/terminal/confirm.ts';
 import { badArgsError } from '../process/exit.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
@@ -137,19 +141,49 @@ const get = defineCommand({
   },
 });
 
+/** The columns `permission` and `keys`, for each permission of a role. */
+async function listRoleAccess(inv: CommandInvocation, role: string): Promise<string[][]> {
+  // Users can have the role root without it having been added.
+  if (role === 'root') return [['readwrite', 'all keys']];
+  const { perm } = await inv.call(Auth.roleGet, { role });
+  const granted = effectivePermissions(role, perm);
+  if (granted.length === 0) return [['', '']];
+  return granted.map((p) => [enumName(PermissionType, p.permType).toLowerCase(), describeRange(p)]);
+}
+
+async function printAccessTable(inv: CommandInvocation, users: readonly string[]): Promise<void> {
+  const accessByRole = new Map<string, string[][]>();
+  const rows: string[][] = [];
+  for (const name of users) {
+    const { roles } = await inv.call(Auth.userGet, { name });
+    if (roles.length === 0) rows.push([name, '', '', '']);
+    for (const role of roles) {
+      const access = accessByRole.get(role) ?? (await listRoleAccess(inv, role));
+      accessByRole.set(role, access);
+      for (const cells of access) rows.push([name, role, ...cells]);
+    }
+  }
+  inv.print('rows', { header: ['user', 'role', 'permission', 'keys'], rows, isContinued: false });
+}
+
 const list = defineCommand({
   name: 'list',
   args: '',
   summary: 'List the users',
-  about: ['Lists the names of all users.'],
+  about: [
+    'Lists the names of all users. With -w grid, also shows their roles, and the keys that each may read and write.',
+  ],
   examples: [
     { command: 'user list', about: 'one per line' },
+    { command: 'user list -w grid', about: 'who may read and write what' },
     { command: 'user list -w json', about: 'as JSON' },
   ],
   argsMax: 0,
   surplusArgsError: 'user list command requires no arguments',
   async run(inv) {
-    inv.print('userList', await inv.call(Auth.userList, {}));
+    const response = await inv.call(Auth.userList, {});
+    if ((await inv.printer()).format === 'grid') await printAccessTable(inv, response.users);
+    else inv.print('userList', response);
   },
 });
 
@@ -159,7 +193,10 @@ const passwd = defineCommand({
   summary: 'Change the password of a user',
   publicArgs: 0,
   stdin: 'data',
-  about: ["Changes a user's password. The new one is entered twice at a prompt, or read from standard input."],
+  about: [
+    "Changes a user's password. The new one is entered twice at a prompt, or read from standard input.",
+    "This ends the user's logins at once, so a running application fails until it has the new password. To avoid that, switch it to a second user with the same roles. The command has no effect on a user that was created with --no-password: delete that user and add it again.",
+  ],
   examples: [
     { command: 'user passwd alice', about: 'prompts for the password' },
     { command: 'user passwd alice --interactive=false < secret.txt', about: 'from a file' },

@@ -37,6 +37,25 @@ it('`cert issue` creates member and client certificates that `cert check` valida
   expect(wrong.stdout).toMatch(/it will not work\n$/);
 });
 
+it('`cert check` takes several certificates, each with or without its key, and fails if one does', async () => {
+  for (const name of ['x', 'y']) await cert('issue', name, '--for=client');
+  const check = async (...names: string[]) => {
+    const { code, stdout } = await cert('check', ...names.map((name) => join(dir, name)), '--for=client', '-w=json');
+    return {
+      code,
+      ok: stdout
+        .trim()
+        .split('\n')
+        .map((line) => JSON.parse(line).ok),
+    };
+  };
+  expect(await check('x.crt', 'y.crt')).toEqual({ code: 0, ok: [true, true] });
+  expect(await check('x.crt', 'x.key', 'y.crt', 'x.key')).toEqual({ code: 1, ok: [true, false] });
+  expect(await check('x.crt', 'x.crt')).toEqual({ code: 1, ok: [false] });
+  const { stdout } = await cert('check', join(dir, 'x.crt'), join(dir, 'y.crt'), '--for=client');
+  expect(stdout).toContain(`it will work\n\n${join(dir, 'y.crt')}:\n`);
+});
+
 it.each([
   [['init'], 1],
   [['init', 'x'], 128],
@@ -46,7 +65,6 @@ it.each([
   [['issue', 'a'], 1],
   [['issue', 'a', '--for=client', '-w', 'table'], 4],
   [['check'], 128],
-  [['check', 'a', 'b', 'c'], 128],
 ])('`cert` with %j exits with status %d and creates no files', async (words, code) => {
   const before = readdirSync(dir);
   expect((await cert(...words)).code).toBe(code);
