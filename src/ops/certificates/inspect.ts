@@ -144,7 +144,7 @@ export function inspectCertificate(o: CertificateCheckOptions): CertificateRepor
       'warning',
       'common name',
       'there is no common name: with --client-cert-auth it identifies no user',
-      'issue one with --cn USER',
+      'issue one with --cn USER, unless its client logs in with a password',
     );
   else if (commonName !== '')
     add('ok', 'common name', o.purpose === 'client' ? `the user is ${commonName}` : commonName);
