@@ -351,7 +351,7 @@ const remove = defineCommand({
   ],
   examples: [
     { command: 'member remove 8e9e05c52164694d', about: 'by its ID' },
-    { command: 'member remove 8e9e05c52164694d --dry-run', about: 'only shows which member would be removed' },
+    { command: 'member remove m2 --dry-run', about: 'only shows which member would be removed' },
   ],
   flags: [
     {

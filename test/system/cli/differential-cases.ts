@@ -660,7 +660,9 @@ const fixed: Record<string, Scenario> = {
       ].map(line),
       { run: ['member', 'list'], capture: { me: '^([0-9a-f]+),' } },
       ...formatSteps('move-leader', '{me}'),
-      ...['move-leader', 'move-leader x', 'move-leader 123', 'move-leader 1 2', 'move-leader 0'].map(line),
+      ...['move-leader', 'move-leader 123', 'move-leader 1 2', 'move-leader 0'].map(line),
+      // tsetcd reads this as a name.
+      { ...line('move-leader x'), split: true },
       run('move-leader', '{me}', '--endpoints=127.0.0.1:{freePort}', '--command-timeout=1s'),
     ],
   },

@@ -95,6 +95,14 @@ export const settings: Readonly<Record<string, PageSettings>> = {
     // The page restarts its member with JWTs, so the shell first stops its own job.
     substitutions: { 'openssl genpkey': 'kill $(jobs -p); wait; openssl genpkey' },
   },
+  'docs/guides/patroni.md': {
+    substitutions: { '10.0.0.': '127.0.0.' },
+    // The session's member stands in for the installed cluster.
+    before: [
+      ...['tsetcd user add root:secret', 'tsetcd user grant-role root root', 'tsetcd auth enable'],
+      ...['tsetcd context add prod --endpoints 127.0.0.1:2379', 'export ETCDCTL_USER=root:secret'],
+    ],
+  },
   'docs/guides/contexts.md': { substitutions: { 'https://10.1.0.1:2379': 'http://127.0.0.1:2379' } },
   'docs/reference/configuration.md': {
     testedElsewhere: {
