@@ -503,15 +503,15 @@ const fixed: Record<string, Scenario> = {
         'member add n http://a:1 x',
         'member add n',
         'member update',
-        'member update x',
       ].map(line),
       ...[
         'member update 123 --peer-urls=http://a:1',
         'member remove 123',
         'member promote 123',
         'member promote {me}',
-        'member remove zz',
       ].map(line),
+      // tsetcd reads these as names.
+      ...['member update x', 'member remove zz'].map((text) => ({ ...line(text), split: true })),
       {
         run: ['member', 'add', 'n', '--learner', '--peer-urls=http://127.0.0.1:1'],
         capture: { n: '^Member +([0-9a-f]+) added' },
