@@ -497,13 +497,9 @@ const fixed: Record<string, Scenario> = {
       { run: ['member', 'list'], capture: { me: '^([0-9a-f]+),' } },
       ...formatSteps('member', 'list'),
       ...formatSteps('member', 'update', '{me}', '--peer-urls=http://127.0.0.1:{freePort}'),
-      ...[
-        'member add',
-        'member add n http://a:1',
-        'member add n http://a:1 x',
-        'member add n',
-        'member update',
-      ].map(line),
+      ...['member add', 'member add n http://a:1', 'member add n http://a:1 x', 'member add n', 'member update'].map(
+        line,
+      ),
       ...[
         'member update 123 --peer-urls=http://a:1',
         'member remove 123',

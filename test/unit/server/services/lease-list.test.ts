@@ -19,6 +19,7 @@ function listsOf(
   const auth = {
     enabled: true,
     checkAdmin: (info: unknown) => (info === user ? errors.permissionDenied : undefined),
+    findForbiddenLeaseKey: () => undefined,
     checkLease(_info: unknown, id: bigint, write: boolean) {
       // Listing must not require write permission.
       if (write) return errors.authNotEnabled;
