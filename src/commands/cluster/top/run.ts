@@ -34,11 +34,12 @@ export interface TopOptions {
 
 /** Counts the changes that a watch delivers. */
 class ChangeCounter {
-  readonly #hot = new HotKeyTracker(intervalsKept);
+  readonly #hot: HotKeyTracker;
   readonly #began: number[] = [performance.now()];
   #refused: string | undefined;
 
-  constructor(client: Client, prefix: Uint8Array) {
+  constructor(client: Client, prefix: Uint8Array, isGrouped: boolean) {
+    this.#hot = new HotKeyTracker(intervalsKept, { isGrouped });
     const watcher = client.watch(prefix, { prefix: true });
     watcher.onBatch = ({ events }) => {
       for (const { kv } of events) if (kv !== undefined) this.#hot.changed(kv.key);
@@ -72,7 +73,8 @@ export async function runTop(
   );
   try {
     await readings.next();
-    const changing = new ChangeCounter(client, parseOptionalPrefix(inv.flags.string('prefix')));
+    const isGrouped = isatty(1) && !inv.flags.given('write-out');
+    const changing = new ChangeCounter(client, parseOptionalPrefix(inv.flags.string('prefix')), isGrouped);
     if (isatty(1) && !inv.flags.bool('once') && !options.json) return await runLiveView(readings, changing, options);
     await inv.scope.race(sleep(processClock, options.intervalMs));
     const shown = { load: await readings.next(), changes: changing.seen() };

@@ -1,4 +1,4 @@
-// Tests how `du` and `tree` group the keys of Patroni and JuiceFS on a terminal.
+// Tests how `du`, `tree` and `top` group the keys of Patroni and JuiceFS on a terminal.
 import { beforeAll, expect, it } from 'vitest';
 import { CliFixture } from '../../../support/command-line.ts';
 
@@ -41,4 +41,16 @@ it.each(['du', 'tree'])('`%s` keeps its rows in a pipe, with --depth and with -w
   expect(piped.join()).not.toContain('…');
   expect(await show(`${command} -w simple`)).toEqual(piped);
   expect(await show(`${command} --depth=${command === 'du' ? 1 : 0}`)).toEqual(piped);
+});
+
+it.each([true, false])('`top` sums the changes of JuiceFS only on a terminal: %s', async (terminal) => {
+  const busy = await CliFixture.open();
+  const top = busy.start(['top', '--once', '--interval=1s'], { terminal });
+  let isDone = false;
+  void top.done.finally(() => (isDone = true));
+  const keys = Array.from({ length: 40 }, (_, inode) => Buffer.from(`/jfs\xfdA${inode}`, 'latin1'));
+  while (!isDone) await Promise.all(keys.map((key) => busy.member.client.put(key, '')));
+  const { stdout } = await top.done;
+  expect(stdout).toContain('"/jfs\\xfdA');
+  expect(stdout.includes('"/jfs\\xfd…"')).toBe(terminal);
 });
