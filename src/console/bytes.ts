@@ -38,9 +38,10 @@ export const idToHex = (id: bigint): string => id.toString(16);
 
 /** @throws BadRequest */
 export function parseHexIdField(text: unknown, what: string): bigint {
-  if (typeof text !== 'string' || !/^[0-9a-f]{1,16}$/i.test(text))
+  if (typeof text !== 'string' || !/^-?[0-9a-f]{1,16}$/i.test(text))
     throw new BadRequest(`${what} is not a hexadecimal ID`);
-  return BigInt(`0x${text}`);
+  // A client may choose a negative lease ID.
+  return text.startsWith('-') ? -BigInt(`0x${text.slice(1)}`) : BigInt(`0x${text}`);
 }
 
 /**

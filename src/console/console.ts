@@ -23,7 +23,8 @@ import {
   type UpgradeHandler,
 } from '../wire/http.ts';
 import { acceptWebSocket, refuseUpgrade } from '../wire/websocket.ts';
-import type { ClusterAccess, LoginCredentials } from './access.ts';
+import { type ClusterAccess, clusterCallTimeoutMs, type LoginCredentials } from './access.ts';
+import { detectClusterProblem, inheritEndpoints } from './methods/cluster-health.ts';
 import { BadRequest } from './bytes.ts';
 import { DownloadTickets } from './downloads.ts';
 import { parseHostHeader, isForwardedByProxy, waitForResponseDrain } from './http.ts';
@@ -399,15 +400,27 @@ export class WebConsole {
     const visitor = this.#options.openForLogin?.(request);
     this.#inFlight++;
     try {
+      const earlier = await this.#followLatestSession();
       const token = await this.#logins.tokenFor({ name, password }, visitor?.client);
       if (token === undefined) return fail(response, 401, { error: this.#options.withoutUsers, reason: 'closed' });
       const onRefused = (): void => this.#sessions.refuse(session);
-      const session: string = this.#sessions.add(this.#options.open({ name, password, onRefused }, token, request));
+      const access = this.#options.open({ name, password, onRefused }, token, request);
+      if (earlier !== undefined) inheritEndpoints(access, earlier);
+      const session: string = this.#sessions.add(access);
       succeed(response, { token: session });
     } finally {
       this.#inFlight--;
       visitor?.close();
     }
+  }
+
+  /** Only a user can verify that other members belong to this cluster, so logins go where the latest session goes. */
+  async #followLatestSession(): Promise<ClusterAccess | undefined> {
+    const access = this.#sessions.latestAccess;
+    if (access?.use === undefined) return undefined;
+    await detectClusterProblem(access, AbortSignal.timeout(clusterCallTimeoutMs));
+    this.#logins.follow(access.client.endpoints);
+    return access;
   }
 
   async #me(access: ClusterAccess, signal: AbortSignal): Promise<ConsoleResponse<'me'>> {

@@ -367,6 +367,8 @@ export interface ImportBatch extends LeasedKeysChoice {
    * prepended to each key. If empty, keys keep their names.
    */
   readonly prefix: string;
+  /** As `import --format`. By default, it is detected. */
+  readonly format?: string | undefined;
   /** Reads nested YAML and JSON, with one key for each value. */
   readonly flatten?: boolean | undefined;
   /** If false, existing keys are skipped. */

@@ -62,6 +62,11 @@ export class ConsoleSessionStore {
     return session;
   }
 
+  /** The access of the session that was used last. */
+  get latestAccess(): ClusterAccess | undefined {
+    return [...this.#byToken.values()].filter((s) => !s.isRefused).sort((a, b) => b.usedMs - a.usedMs)[0]?.access;
+  }
+
   /** Ends a session at its next request. Its running requests fail by themselves, with the cluster's error. */
   refuse(token: string): void {
     const session = this.#byToken.get(hashToken(token));

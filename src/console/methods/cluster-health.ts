@@ -65,6 +65,14 @@ export async function detectClusterProblem(
 /** Endpoints that are excluded from calls because healthier ones exist. */
 const excludedEndpoints = new WeakMap<ClusterAccess, readonly string[]>();
 
+/** Gives a new session what an earlier one knows of the members, since the configured endpoints may be down. */
+export function inheritEndpoints(access: ClusterAccess, from: ClusterAccess): void {
+  access.use?.(from.client.endpoints);
+  const [known, excluded] = [addresses.get(from), excludedEndpoints.get(from)];
+  if (known !== undefined) addresses.set(access, known);
+  if (excluded !== undefined) excludedEndpoints.set(access, excluded);
+}
+
 /** Whether there is more than one endpoint to choose from. */
 export const hasAlternativeEndpoints = (access: ClusterAccess): boolean =>
   access.client.endpoints.length > 1 || excludedEndpoints.has(access);

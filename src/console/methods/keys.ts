@@ -78,14 +78,16 @@ export async function handleSetExpiry(request: ConsoleRequest<'setExpiry'>): Pro
   return writeIfUnmodified(request, { ignoreValue: true });
 }
 
-/** @throws BadRequest if the owner of a lease could no longer renew it */
+/** @throws BadRequest if the owner of a lease might no longer be able to renew it */
 function refuseLockOut(risk: LeaseRisk): void {
-  if (risk.kind === 'locked-out')
-    throw new BadRequest(
-      `the key was not attached to the lease: without write permission for it, ${describeLockOut(risk.users)}`,
-      'takes-lease',
-    );
+  if (risk.kind === 'none') return;
+  const outcome = risk.kind === 'locked-out' ? describeLockOut(risk.users) : unknownLockOut;
+  throw new BadRequest(
+    `the key was not attached to the lease: without write permission for it, ${outcome}`,
+    'takes-lease',
+  );
 }
+const unknownLockOut = 'its owner could no longer renew the lease, and all its keys would expire';
 
 type WriteRequest = ConsoleRequest<'save' | 'setExpiry'>;
 

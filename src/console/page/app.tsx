@@ -252,6 +252,7 @@ function Views({ me, isOther, onPermissions, onLeave }: ViewsProps): JSX.Element
             onPrefix={(next) => go({ view, key: undefined, prefix: next })}
             onChoose={choose}
             onDeleted={undo.add}
+            undoCount={undo.finished}
           />
         )}
         {view === 'live' && <LiveChangesView feed={feed} log={log} onChoose={choose} />}

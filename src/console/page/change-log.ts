@@ -60,8 +60,10 @@ function matches({ key, preview }: FeedKeyChange, filter: ChangeFilter): boolean
 }
 
 export class RecentChangeLog {
-  /** Sorted from newest to oldest. */
+  /** The changes that match the filter, from newest to oldest. */
   groups: readonly ChangeGroup[] = [];
+  /** Also has the changes that were collected under other filters. */
+  #collected: readonly ChangeGroup[] = [];
   /** The number of key changes that the feed has reported, including those that were skipped or are not kept. */
   count = 0;
   #filter: ChangeFilter = { prefix: '', part: '' };
@@ -78,7 +80,11 @@ export class RecentChangeLog {
 
   set filter(filter: ChangeFilter) {
     this.#filter = filter;
-    this.groups = this.groups
+    if (filterToFeedFocus(filter) === undefined) {
+      this.groups = this.#collected;
+      return;
+    }
+    this.groups = this.#collected
       .map((group) => ({
         id: this.#nextId++,
         changes: group.changes.filter(({ change }) => matches(change, filter)),
@@ -97,22 +103,25 @@ export class RecentChangeLog {
     // Count the revisions missed while the feed was disconnected, since a reopened feed does not resend them.
     const unheard = this.#revision > 0 ? Math.max(0, (line.from ?? 0) - this.#revision) : 0;
     this.#revision = Math.max(this.#revision, line.revision);
-    if (fresh.length + skipped + unheard > 0) this.#add(fresh, skipped + unheard);
+    const at = new Date();
+    const received = fresh.map((change): ReceivedChange => ({ id: this.#nextId++, at, change })).reverse();
+    this.groups = this.#prepend(this.groups, received, skipped + unheard);
+    const missed = Math.max(0, line.changes.length + line.skipped - fresh.length) + unheard;
+    this.#collected = wanted === undefined ? this.groups : this.#prepend(this.#collected, received, missed);
   }
 
-  #add(changes: readonly FeedKeyChange[], missed: number): void {
-    const at = new Date();
-    const fresh = changes.map((change): ReceivedChange => ({ id: this.#nextId++, at, change })).reverse();
-    const [last, ...others] = this.groups;
-    const grows = last !== undefined && last.changes.length < groupMin;
+  #prepend(before: readonly ChangeGroup[], fresh: readonly ReceivedChange[], missed: number): readonly ChangeGroup[] {
+    if (fresh.length + missed === 0) return before;
+    const [last, ...others] = before;
+    const grows = last !== undefined && (last.changes.length < groupMin || fresh.length === 0);
     const group: ChangeGroup = {
       id: grows ? last.id : this.#nextId++,
       changes: grows ? [...fresh, ...last.changes] : fresh,
       missed: grows ? last.missed + missed : missed,
     };
-    const groups = [group, ...(grows ? others : this.groups)];
+    const groups = [group, ...(grows ? others : before)];
     let kept = 0;
-    this.groups = groups.filter((one) => {
+    return groups.filter((one) => {
       const isKept = kept < keptMax;
       kept += one.changes.length;
       return isKept;

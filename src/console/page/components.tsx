@@ -114,6 +114,10 @@ export function CopyButton({ label, text }: { label: string; text: () => string 
   );
 }
 
+export function dropFocus(): void {
+  if (document.activeElement instanceof HTMLElement) document.activeElement.blur();
+}
+
 /** CSS selector for buttons that make a change, or that open a dialog with such a button. */
 const actingButtons = '.primary, .danger';
 
@@ -148,6 +152,8 @@ export function Dialog(props: {
         if (!isOver.current) props.onClose();
       }}
       onCancel={(event) => {
+        // A file input's event of the same name bubbles.
+        if (event.target !== event.currentTarget) return;
         event.preventDefault();
         props.onClose();
       }}

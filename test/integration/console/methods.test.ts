@@ -362,7 +362,7 @@ it('add-member returns the flags needed to start the new member', async () => {
   const peerUrl = 'http://127.0.0.1:1';
   const { text } = await consoleClient.params('operate', { what: 'add-member', peerUrls: [peerUrl], learner: true });
   expect(text).toMatch(
-    /^--name NAME --initial-advertise-peer-urls 'http:\/\/127\.0\.0\.1:1' --initial-cluster '.*NAME=http:\/\/127\.0\.0\.1:1.*' --initial-cluster-state existing$/,
+    /^--name NAME --listen-client-urls .* --initial-advertise-peer-urls 'http:\/\/127\.0\.0\.1:1' --initial-cluster '.*NAME=http:\/\/127\.0\.0\.1:1.*' --initial-cluster-state existing$/,
   );
   const added = (await consoleClient.member.client.members()).find((m) => m.peerURLs.includes(peerUrl));
   await consoleClient.params('operate', { what: 'remove-member', member: (added?.ID ?? 0n).toString(16) });

@@ -9,9 +9,10 @@ import { KeyNameList, SkippedKeys } from './key-name-list.tsx';
 import { isCompactedError } from '../request-error.ts';
 import { useNavigationGuard } from '../route.ts';
 import { callConsoleApi } from '../api-client.ts';
-import { Dialog, ErrorNotice, Notice, useAction } from '../components.tsx';
+import { Dialog, dropFocus, ErrorNotice, Notice, useAction } from '../components.tsx';
 import { Checkbox, Field, Form, FormFooter } from '../controls.tsx';
 import { t } from '../texts.ts';
+import { BlankEndsNotice } from './blank-ends-notice.tsx';
 import { PlanNotices } from './plan-notices.tsx';
 
 /** Maximum number of conflicting keys shown. */
@@ -65,7 +66,8 @@ export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps
     const question = { ...batch(overwrite), asOf: overwrite ? plan?.revision : undefined };
     const found = await callConsoleApi('plan', question);
     setPlan({ ...found, overwrite });
-    if (Object.keys(found.notes).length > 0) return;
+    // A second Enter must not confirm a note that the user has not read.
+    if (Object.keys(found.notes).length > 0) return dropFocus();
     if (found.conflicts === 0 && found.total === 0) throw new Error(t.transfer.nothing);
     if (one && found.conflicts === 0) void carryOut(found, overwrite);
   };
@@ -96,6 +98,7 @@ export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps
             setPlan(undefined);
           }}
         />
+        {!begun && <BlankEndsNotice name={to} />}
         <fieldset class="fields" disabled={busy || begun} onInput={() => setPlan(undefined)}>
           <Checkbox label={t.batch.includeLeased} checked={includeLeased} onChange={setIncludeLeased} />
         </fieldset>

@@ -33,6 +33,8 @@ export interface UndoBars {
   readonly start: (change: KeyBatchJobSummary) => void;
   /** Changes whenever a bar starts or finishes a run. */
   readonly version: number;
+  /** The number of runs that bars have finished. */
+  readonly finished: number;
   /** An undo has started and has not restored all keys yet. */
   readonly begun: boolean;
 }
@@ -45,6 +47,7 @@ export function useUndoBars(feed: ChangeFeedClient, view: string): UndoBars {
   const unfollowed = useUntrackedBatches(feed);
   const [offers, setOffers] = useState<readonly UndoOffer[]>([]);
   const [version, setVersion] = useState(0);
+  const [finished, setFinished] = useState(0);
   useEffect(() => setOffers((before) => before.filter(({ state }) => state !== 'over')), [view]);
   useInterruptedBatches(feed, (changes) =>
     setOffers((before) => {
@@ -72,6 +75,7 @@ export function useUndoBars(feed: ChangeFeedClient, view: string): UndoBars {
     ]);
   const note = (id: string, state: UndoOffer['state']): void => {
     setOffers((before) => before.map((one) => (one.change.id === id ? { ...one, state } : one)));
+    if (state === 'over') setFinished((n) => n + 1);
     setVersion((n) => n + 1);
   };
   const close = ({ id, batch, revision }: KeyBatchJobSummary): void => {
@@ -84,6 +88,7 @@ export function useUndoBars(feed: ChangeFeedClient, view: string): UndoBars {
     add,
     start,
     version,
+    finished,
     begun: offers.some(({ state }) => state === 'begun'),
     bars: (
       <div class="undos">

@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks';
 import type { JsonKeyValue } from '../../protocol.ts';
 import { callConsoleApi } from '../api-client.ts';
 import { toDisplayString } from '../bytes.ts';
-import { Dialog, ErrorNotice, Notice, useAction, useUnmountSignal } from '../components.tsx';
+import { Dialog, dropFocus, ErrorNotice, Notice, useAction, useUnmountSignal } from '../components.tsx';
 import { Form, FormFooter } from '../controls.tsx';
 import { isLeaseTakenError } from '../request-error.ts';
 import { t } from '../texts.ts';
@@ -35,7 +35,7 @@ export function ExpiryDialog({ pair, onClose }: ExpiryDialogProps): JSX.Element 
     if (answer.saved) return onClose();
     setCurrent(answer.pair);
     // A second Enter must not confirm a change that the user has not read.
-    if (document.activeElement instanceof HTMLElement) document.activeElement.blur();
+    dropFocus();
   };
   const isChanged = current !== undefined && current !== pair;
   return (

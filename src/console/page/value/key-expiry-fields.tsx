@@ -10,6 +10,9 @@ export interface KeyExpiry {
   readonly text: string;
 }
 
+/** Digits without a unit are seconds. */
+const durationPattern = /^(?=\d+$|.*\D$)(?:(\d+)d)?(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s?)?$/;
+
 /** @throws Error if the text is not a valid TTL or lease ID */
 export function parseKeyExpiry({ kind, text }: KeyExpiry): Pick<ConsoleParams<'save'>, 'ttl' | 'lease'> {
   if (kind === 'ever') return { lease: '0' };
@@ -17,8 +20,8 @@ export function parseKeyExpiry({ kind, text }: KeyExpiry): Pick<ConsoleParams<'s
     if (!/^[0-9a-f]{1,16}$/i.test(text.trim())) throw new Error(t.life.noLease);
     return { lease: text.trim() };
   }
-  const [duration, hours = 0, minutes = 0, seconds = 0] = /^(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?$/.exec(text.trim()) ?? [];
-  const ttl = duration === undefined ? Number(text) : 3600 * Number(hours) + 60 * Number(minutes) + Number(seconds);
+  const [, days = 0, hours = 0, minutes = 0, seconds = 0] = durationPattern.exec(text.trim()) ?? [];
+  const ttl = 86_400 * Number(days) + 3600 * Number(hours) + 60 * Number(minutes) + Number(seconds);
   if (!Number.isSafeInteger(ttl) || ttl < 1) throw new Error(t.life.noTime);
   return { ttl };
 }

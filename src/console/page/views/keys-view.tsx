@@ -38,9 +38,20 @@ export interface KeysViewProps {
   readonly onPrefix: (prefix: JsonBytes) => void;
   readonly onChoose: (key: JsonBytes | undefined) => void;
   readonly onDeleted: (job: KeyBatchJobSummary) => void;
+  /** Rises when the user has undone or finished a batch. */
+  readonly undoCount: number;
 }
 
-export function KeysView({ me, feed, chosen, prefix, onPrefix, onChoose, onDeleted }: KeysViewProps): JSX.Element {
+export function KeysView({
+  me,
+  feed,
+  chosen,
+  prefix,
+  onPrefix,
+  onChoose,
+  onDeleted,
+  undoCount,
+}: KeysViewProps): JSX.Element {
   const tree = useTree(me, feed);
   const writes = me.writable.length > 0;
   const selection = useTreeSelection(tree.model);
@@ -56,6 +67,11 @@ export function KeysView({ me, feed, chosen, prefix, onPrefix, onChoose, onDelet
     // Repeat the search, since the batch may have deleted or renamed matching keys.
     if (search !== undefined) startSearch(search.query);
   };
+  const seenUndoCount = useRef(undoCount);
+  useLayoutEffect(() => {
+    if (seenUndoCount.current !== undoCount) onDone();
+    seenUndoCount.current = undoCount;
+  }, [undoCount]);
   const shown = useRef<DisplayedKeyRevision>(undefined);
   const { start: begin, dialog } = useKeyActions({ chosen, onChoose, onPrefix, onDone, onDeleted });
   // Pass the displayed key's revision to every deletion, so that a newer value than the one the user sees is never

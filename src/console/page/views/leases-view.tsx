@@ -128,7 +128,8 @@ function Leases({ readOnly, onChoose }: { readOnly: boolean; onChoose: OnChoose 
   const formatTtl = ({ ttl }: Lease): string =>
     ttl < 0 ? t.key.expired : error === undefined ? formatSecondsAsDuration(ttl - age) : t.leases.unknown;
   const columns: readonly Column<Lease>[] = [
-    { label: t.leases.id, sortKey: ({ id }) => id, cell: ({ id }) => <code>{id}</code> },
+    // The commands print IDs with leading zeros, and the filter searches this text.
+    { label: t.leases.id, sortKey: ({ id }) => id.padStart(16, '0'), cell: ({ id }) => <code>{id}</code> },
     { label: t.leases.left, sortKey: ({ ttl }) => ttl, cell: formatTtl },
     {
       label: t.leases.granted,
