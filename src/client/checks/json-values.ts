@@ -23,18 +23,20 @@ export function formatJson(key: Bytes, value: unknown, what: string): string {
 
 function hasNonFiniteNumber(value: unknown): boolean {
   if (typeof value !== 'object' || value === null) return typeof value === 'number' && !Number.isFinite(value);
+  if (value instanceof Date) return Number.isNaN(value.getTime());
   return !('toJSON' in value) && (Array.isArray(value) ? value : Object.values(value)).some(hasNonFiniteNumber);
 }
 
 /**
  * @throws TypeError if the value contains a Map, a Set, a promise or another built-in object that JSON writes as `{}`, or
- * a number that it writes as `null`
+ * a number or date that it writes as `null`
  */
 export function checkJsonValue(key: Bytes, value: unknown, what: string): void {
   const refuse = (part: string, remedy: string): never => {
     throw new TypeError(`${what} cannot store ${part} as JSON in ${keyDisplayName(key)}; write ${remedy}`);
   };
-  JSON.stringify(value, (_, part: unknown) => {
+  JSON.stringify(value, function (this: Record<string, unknown>, name, part: unknown) {
+    if (part === null && this[name] instanceof Date) refuse('an invalid Date', 'null or a string');
     if (typeof part === 'number' && !Number.isFinite(part)) refuse(String(part), 'null or a string');
     if (typeof part !== 'object' || part === null || Array.isArray(part)) return part;
     const tag = typeTag(part);

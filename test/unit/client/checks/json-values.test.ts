@@ -59,6 +59,7 @@ it.each([
   ['plain object', new Error('lost')],
   ['null or a string', NaN],
   ['null or a string', -Infinity],
+  ['null or a string', new Date(NaN)],
 ])('putJson and updateJson send nothing, and advise %s for %s', async (advice, value) => {
   const script = new ScriptedLayer();
   await expect(new Client(script.layer).putJson('key', value)).rejects.toThrow(advice);
