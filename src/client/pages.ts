@@ -12,6 +12,9 @@ import type { ClientGetResponse } from './responses.ts';
 /** Keys per page, as in etcd's client. Parsing a page takes a few milliseconds. */
 export const pageKeys = 1000;
 
+/** etcd counts the remaining keys for each page. So default pages grow until a range has this many, within the bounds. */
+const defaultPages = { count: 16, keysMax: 32_768, bytesMax: 1024 * 1024 };
+
 /** Each failure halves the size up to which pages grow, within these bounds. */
 const reducedPageBytesMax = 1024 * 1024;
 const reducedPageBytesMin = 16 * 1024;
@@ -30,7 +33,7 @@ export interface PageSource {
 export interface PageLimits {
   /** Pages grow while they are smaller than this, and shrink above four times this size. */
   readonly pageBytes?: number;
-  /** Default: the request's `limit`, which is the length of the first page. */
+  /** Default: the request's `limit`, which is the length of the first page. Without that, the range's size decides. */
   readonly pageKeysMax?: number;
   readonly totalKeysMax?: number;
 }
@@ -48,7 +51,9 @@ export async function* readPages(
 ): AsyncGenerator<ClientGetResponse, void, void> {
   let { key, revision = 0, limit = pageKeys } = request;
   let { pageBytes = Infinity, totalKeysMax: keysLeft = Infinity } = limits;
-  const { pageKeysMax = limit } = limits;
+  let { pageKeysMax = limit } = limits;
+  const isDefault = request.limit === undefined && limits.pageKeysMax === undefined;
+  let total: number | undefined;
   for (let failed = { keysLeft: 0, limit }; ;) {
     limit = Math.min(limit, keysLeft, failed.keysLeft > 0 ? failed.limit : pageKeysMax);
     let page: ClientGetResponse;
@@ -66,6 +71,7 @@ export async function* readPages(
     const last = page.kvs.at(-1);
     if (last !== undefined) key = keyAfter(last.key);
     const bytes = pageBytes === Infinity ? 0 : totalKeyValueBytes(page.kvs);
+    if (isDefault && page.more) pageKeysMax = chooseDefaultPageKeys((total ??= page.count), page.kvs);
     keysLeft -= page.kvs.length;
     failed.keysLeft -= page.kvs.length;
     yield { ...page, header: { ...page.header, revision } };
@@ -73,6 +79,12 @@ export async function* readPages(
     if (bytes < pageBytes) limit *= 2;
     for (let next = bytes; next > 4 * pageBytes; next /= 2) limit = Math.ceil(limit / 2);
   }
+}
+
+function chooseDefaultPageKeys(total: number, sample: readonly KeyValue[]): number {
+  if (!(total > defaultPages.count * pageKeys)) return pageKeys;
+  const fitting = (defaultPages.bytesMax * sample.length) / (1 + totalKeyValueBytes(sample));
+  return Math.max(pageKeys, Math.ceil(Math.min(total / defaultPages.count, defaultPages.keysMax, fitting)));
 }
 
 /**

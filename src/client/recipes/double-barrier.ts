@@ -134,12 +134,13 @@ export class DoubleBarrier {
         if (revision <= enteredUpTo) return { result: enteredUpTo };
         if (position < 0) throw new LeaseExpiredError('barrier: session is expired');
         const last = isLeaving ? undefined : waiters[this.#count - 1];
+        // Only the oldest waiter follows arrivals, or each one would make all waiters read all others.
         const rereadOn = [
-          { key: this.#waiters, rangeEnd: prefixEnd(this.#waiters) },
+          { key: this.#waiters, rangeEnd: prefixEnd(this.#waiters), ...(position > 0 && { only: 'delete' as const }) },
           { key: this.#ready, only: 'put' },
         ] as const;
         if (last === undefined) return { header, rereadOn };
-        // Every process tries to write the `ready` key, since the last process to arrive may crash before writing it.
+        // Whoever sees enough waiters writes the `ready` key, since the last process to arrive may crash before writing it.
         const response = await client
           .txn()
           .if(isCurrent, compare.createRevision(key, '=', revision))

@@ -49,3 +49,19 @@ it.each([
 ])('readPages gives up on a member that %s after attempt %i', async (_, failures, error) => {
   expect(await read(error, 0)).toEqual({ keys: [], failures, thrown: error });
 });
+
+it.each([
+  ['few keys', 5000, 10, [1000, 1000]],
+  ['many keys', 320_000, 10, [1000, 20_000]],
+  ['many large values', 320_000, 2000, [1000, 1000]],
+])('the default pages of a range with %s stay within their bounds', async (_, total, valueBytes, bounds) => {
+  const kv = { key: Buffer.from('k'), value: Buffer.alloc(valueBytes) };
+  const limits: number[] = [];
+  let count = total;
+  const call = async (_method, { limit }) => {
+    limits.push(limit);
+    return { count, kvs: Array(Math.min(limit, count)).fill(kv), more: (count -= limit) > 0 };
+  };
+  for await (const page of readPages({ call }, { key: Buffer.of(0) })) expect(page.kvs).not.toHaveLength(0);
+  expect([Math.min(...limits), Math.max(...limits)]).toEqual(bounds);
+});

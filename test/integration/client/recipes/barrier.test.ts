@@ -12,7 +12,7 @@ import {
   type Client,
 } from '../../../../src/client/index.ts';
 import { memberForEach } from '../../../support/member-hooks.ts';
-import { until } from '../../../support/wait.mjs';
+import { sleep, until } from '../../../support/wait.mjs';
 import { withReason } from '../../../support/error-reason.ts';
 
 let client: Client;
@@ -45,6 +45,19 @@ describe('Barrier', () => {
 });
 
 describe('DoubleBarrier', () => {
+  it('needs a few reads for each arrival, however many wait', async () => {
+    const barriers = (await sessions(30)).map((session) => new DoubleBarrier(session, 'many', 30));
+    const txns = vi.spyOn(client, 'txn');
+    const entered = [];
+    for (const barrier of barriers) {
+      entered.push(barrier.enter());
+      await until('the arrival', async () => (await count('many/waiters/')) === entered.length);
+      await sleep(5);
+    }
+    await Promise.all(entered);
+    expect(txns.mock.calls.length).toBeLessThan(8 * barriers.length);
+  });
+
   it('lets all processes leave while the database is full', async () => {
     const barriers = (await sessions(3)).map((session) => new DoubleBarrier(session, 'full', 3));
     await Promise.all(barriers.map((barrier) => barrier.enter()));

@@ -1,8 +1,9 @@
 // Tests queues: ordering, concurrent consumers, consumers that die or cancel, and key compatibility with etcd's Go
 // recipes.
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import {
   LeaseExpiredError,
+  op,
   PriorityQueue,
   Queue,
   Session,
@@ -37,6 +38,33 @@ it.each([Queue, PriorityQueue])('%o leaves settings and nested queues alone', as
 });
 
 describe('Queue', () => {
+  it('reads only the front of a long backlog, and keeps its order for several consumers', async () => {
+    // Each batch has lower names than the previous one, as from a writer whose clock is behind.
+    const values = [];
+    for (let batch = 40; batch > 10; batch--) {
+      const names = Array.from({ length: 100 }, (_, i) => `${batch}${100 + i}`);
+      await client
+        .txn()
+        .then(...names.map((name) => op.put(`long/${name}`, name)))
+        .commit();
+      values.push(...names);
+    }
+    const [session, consumers] = [await Session.create(client), [new Queue(client, 'long'), new Queue(client, 'long')]];
+    const calls = vi.spyOn(client, 'call');
+    const item = await consumers[0].take(session);
+    await item.putBack();
+    const taken = [];
+    while (taken.length < values.length) taken.push((await consumers[taken.length % 2].dequeue()).text);
+    expect(taken.pop()).toBe(item.text);
+    // Items of one revision have no order.
+    expect(taken.map((text) => text.slice(0, 2))).toEqual(values.slice(1).map((text) => text.slice(0, 2)));
+    expect(new Set([...taken, item.text]).size).toBe(values.length);
+    const reads = calls.mock.calls.slice(0, 1000).flatMap(([, request]) => request.success?.[0]?.requestRange ?? []);
+    expect(reads.length).toBeGreaterThan(100);
+    expect(reads.filter((read) => !read.maxModRevision).length).toBeLessThan(10);
+    await session.close();
+  });
+
   it('delivers each item to exactly one consumer, and blocks while empty', async () => {
     const queue = new Queue(client, 'q');
     // Queue `q` must not deliver the items of `q2`, although their names share a prefix.
