@@ -3,7 +3,7 @@ import { compareBytes, equalBytes } from '../../base/bytes.ts';
 import { quoteIfUnprintable } from '../../base/text/quote.ts';
 import { InputErrors } from '../formats/input-errors.ts';
 import { invalidInputError } from '../formats/input-text.ts';
-import { type LayerDoubt, layOver } from '../formats/layers.ts';
+import { type LayerDoubt, layAll } from '../formats/layers.ts';
 import type { FileKeyValue } from '../formats/records.ts';
 import { type LockNote, skipsLockKey } from '../lock-key.ts';
 
@@ -75,7 +75,7 @@ function stackLayers(layers: readonly DesiredKeyValue[][], { warn }: Findings): 
     }[doubt];
     warn(`${upper.location}: ${quoteIfUnprintable(upper.key)} ${what}`);
   };
-  return layers.reduce((lower, upper) => layOver(lower, upper, { onDoubt }), []);
+  return layAll(layers, { onDoubt });
 }
 
 function sortDistinct(pairs: DesiredKeyValue[], errors: InputErrors, advice: string): DesiredKeyValue[] {

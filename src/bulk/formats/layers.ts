@@ -41,10 +41,44 @@ export const listAncestors = (name: string): string[] =>
 const findSettingName = (entry: Entry): string => findListName(entry) ?? bytesToLatin1(entry.key);
 const withoutDots = (name: string): string => name.replaceAll('.', '/');
 /** To Spring, `maxPoolSize` and `max-pool-size` are one name. The names of loggers are literal. */
-const relaxName = (name: string): string =>
-  /logging[./]level[./]/.test(name) ? withoutDots(name) : withoutDots(name).replace(/[-_]/g, '').toLowerCase();
+const relaxName = (name: string): string => (/logging[./]level[./]/.test(name) ? withoutDots(name) : foldName(name));
+const foldName = (name: string): string => withoutDots(name).replace(/[-_]/g, '').toLowerCase();
 
-export function layOver<T extends Entry>(
+/** Lays each layer over the earlier ones. It is compared only with their pairs of the same, a higher or a lower name. */
+export function layAll<T extends Entry>(layers: readonly (readonly T[])[], options: LayerOptions<T> = {}): T[] {
+  if (layers.length <= 2) return layOver(layers[0] ?? [], layers[1] ?? [], options);
+  const positions = new Map<T, number>();
+  const [named, below] = [new Map<string, Set<T>>(), new Map<string, Set<T>>()];
+  const listNames = (entry: T): string[] =>
+    [...new Set([findSettingName(entry), bytesToLatin1(entry.key)])].map(foldName);
+  const open = (index: Map<string, Set<T>>, name: string): Set<T> => {
+    if (!index.has(name)) index.set(name, new Set());
+    return index.get(name) as Set<T>;
+  };
+  const listSets = (entry: T): Set<T>[] =>
+    listNames(entry).flatMap((name) => [open(named, name), ...listAncestors(name).map((above) => open(below, above))]);
+  let count = 0;
+  for (const upper of layers) {
+    const sets = upper
+      .flatMap(listNames)
+      .flatMap((name) => [below.get(name), ...[name, ...listAncestors(name)].map((one) => named.get(one))]);
+    const related = [...new Set([...new Set(sets)].flatMap((set) => [...(set ?? [])]))];
+    related.sort((a, b) => (positions.get(a) ?? 0) - (positions.get(b) ?? 0));
+    const result = new Set(layOver(related, upper, options));
+    for (const entry of related) {
+      if (result.delete(entry)) continue;
+      positions.delete(entry);
+      for (const set of listSets(entry)) set.delete(entry);
+    }
+    for (const entry of result) {
+      positions.set(entry, count++);
+      for (const set of listSets(entry)) set.add(entry);
+    }
+  }
+  return [...positions.keys()];
+}
+
+function layOver<T extends Entry>(
   lower: readonly T[],
   upper: readonly T[],
   { isSpring = false, onDoubt }: LayerOptions<T> = {},

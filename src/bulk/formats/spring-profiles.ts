@@ -4,7 +4,7 @@ import { quote, quoteIfUnprintable } from '../../base/text/quote.ts';
 import { DocumentMap, type DocumentTree, isDocumentList } from './document-tree.ts';
 import type { KeyValueWithLine } from './extract-key-values.ts';
 import { invalidInputError, quoteExcerpt } from './input-text.ts';
-import { layOver } from './layers.ts';
+import { layAll } from './layers.ts';
 
 /** Each item of a list is a setting of its own. */
 export interface SpringSetting {
@@ -130,19 +130,15 @@ export function readProfileDocuments<Document>(
       .read(some.map(({ document }) => document))
       .filter(({ entry }) => !isActivationName(utf8Text(entry.key)))
       .map((pair) => ({ key: pair.entry.key, nesting: pair.entry.nesting, pair }));
-  const layered = selected.reduce(
-    (lower, upper) =>
-      layOver(lower, read([upper]), {
-        isSpring: true,
-        onDoubt(doubt, { key, pair }, other) {
-          if (doubt === 'missed')
-            choice.warnings.add(
-              `${source.file}:${pair.line}: ${quoteIfUnprintable(key)} does not override ${quoteIfUnprintable(other.key)} of line ${other.pair.line}; if it should, spell both alike`,
-            );
-        },
-      }),
-    read(common),
-  );
+  const layered = layAll([read(common), ...selected.map((upper) => read([upper]))], {
+    isSpring: true,
+    onDoubt(doubt, { key, pair }, other) {
+      if (doubt === 'missed')
+        choice.warnings.add(
+          `${source.file}:${pair.line}: ${quoteIfUnprintable(key)} does not override ${quoteIfUnprintable(other.key)} of line ${other.pair.line}; if it should, spell both alike`,
+        );
+    },
+  });
   return replaceActiveProfiles(
     layered.map(({ pair }) => pair),
     choice.names,
