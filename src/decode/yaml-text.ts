@@ -1,11 +1,11 @@
 /** Reads stored YAML. */
-import { parseAllDocuments } from 'yaml';
+import { parseYamlDocuments } from '../base/text/yaml-documents.ts';
 import { stringifyDecodedJson } from './json-text.ts';
 import { YamlConverter } from './yaml-content.ts';
 
 function convertDocuments(text: string, mode: 'content' | 'fingerprint'): unknown[] {
   // Skip the YAML library's duplicate key check and its alias expansion, which both take quadratic time.
-  const docs = parseAllDocuments(text, { intAsBigInt: true, merge: true, uniqueKeys: false, prettyErrors: false });
+  const docs = parseYamlDocuments(text, { intAsBigInt: true, merge: true, uniqueKeys: false, prettyErrors: false });
   const converter = new YamlConverter(text, mode);
   return docs.map((doc) => converter.convert(doc));
 }

@@ -67,6 +67,20 @@ export function readInputBytes(name: string): Uint8Array {
   return Buffer.concat(chunks);
 }
 
+const lineTooLongError = (where: string): OperationError =>
+  invalidInputError(`${where}: the line has more than ${inputTextBytesMax} bytes: use JSON lines`);
+
+/** Stops at a line that no reader would accept, so that an endless pipe does not fill the disk. */
+function* readPipe(fd: number, name: string): Generator<Uint8Array, void> {
+  let lineBytes = 0;
+  for (const chunk of readChunks(fd)) {
+    const lineEnd = Math.max(chunk.lastIndexOf(10), chunk.lastIndexOf(13));
+    lineBytes = lineEnd < 0 ? lineBytes + chunk.length : chunk.length - lineEnd - 1;
+    if (lineBytes > inputTextBytesMax) throw lineTooLongError(name);
+    yield chunk;
+  }
+}
+
 /** A pipe can be read only once, so copy its content to a temporary file. */
 function spoolToTempFile(chunks: Iterable<Uint8Array>): number {
   const fd = openAnonymousTempFile();
@@ -120,12 +134,12 @@ function* asUtf8(fd: number, encoding: string): Generator<Uint8Array, void> {
  * @param name  a file path, or `-` for standard input. If `content` is given, the name is used only in messages
  */
 export function openInputAsUtf8(name: string, content?: Uint8Array): number {
-  const chunks = content !== undefined ? [content] : name === '-' ? readChunks(0) : undefined;
+  const chunks = content !== undefined ? [content] : name === '-' ? readPipe(0, 'standard input') : undefined;
   let fd = chunks === undefined ? openSync(name, 'r') : spoolToTempFile(chunks);
   if (chunks === undefined && !fstatSync(fd).isFile()) {
     const source = fd;
     try {
-      fd = spoolToTempFile(readChunks(source));
+      fd = spoolToTempFile(readPipe(source, name));
     } finally {
       closeSync(source);
     }
@@ -174,10 +188,7 @@ export async function* readInputLines(
     let read = 0;
     for (const chunk of readFromStart(fd)) {
       // All complete lines were consumed, so the bytes since `at` belong to one line.
-      if (read - at > inputTextBytesMax)
-        throw invalidInputError(
-          `${name}:${number + 1}: the line has more than ${inputTextBytesMax} bytes: use JSON lines`,
-        );
+      if (read - at > inputTextBytesMax) throw lineTooLongError(`${name}:${number + 1}`);
       read += chunk.length;
       yield chunk;
     }

@@ -1,5 +1,6 @@
 /** A YAML parser that keeps line numbers, and every value as it was written: 0012, 1.10 and True stay strings. */
-import { type Alias, isAlias, isMap, isScalar, isSeq, LineCounter, parseAllDocuments, type Scalar } from 'yaml';
+import { type Alias, isAlias, isMap, isScalar, isSeq, LineCounter, type Scalar } from 'yaml';
+import { parseYamlDocuments } from '../../base/text/yaml-documents.ts';
 import { quoteExcerpt, invalidInputError, inputTextBytesMax } from './input-text.ts';
 import { documentDepthMax, DocumentMap, type DocumentTree } from './document-tree.ts';
 import { mapReportingAll } from './input-errors.ts';
@@ -155,14 +156,14 @@ class YamlReader {
 export function parseYamlTrees(text: string, file: string, line = 1, isNested = false): DocumentTree[] {
   const lines = new LineCounter();
   // Leave duplicate detection to `DocumentMap`, since the YAML parser would compare each name with all previous ones.
-  const docs = parseAllDocuments(text, {
+  const docs = parseYamlDocuments(text, {
     schema: 'failsafe',
     lineCounter: lines,
     uniqueKeys: false,
     prettyErrors: false,
   });
   const reader = new YamlReader(lines, file, line, isNested);
-  return mapReportingAll([...docs], (doc) => {
+  return mapReportingAll(docs, (doc) => {
     mapReportingAll(doc.errors, (wrong) => {
       const at = line - 1 + lines.linePos(wrong.pos[0]).line;
       const [what = ''] =

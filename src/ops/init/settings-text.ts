@@ -1,5 +1,6 @@
 /** Reads and edits the text of settings files, as their readers understand it. An edit keeps the rest of the text. */
-import { isMap, isScalar, isSeq, parseDocument, visit, type YAMLSeq } from 'yaml';
+import { Document, isMap, isScalar, isSeq, visit, type YAMLSeq } from 'yaml';
+import { parseYamlDocuments } from '../../base/text/yaml-documents.ts';
 import { parseConfigDocument, parseConfigYaml } from '../../server/config/config-yaml.ts';
 import type { MemberSettings } from './cluster-files.ts';
 
@@ -47,8 +48,8 @@ export function setScrapeTargets(text: string, targets: readonly string[]): stri
   const markedLine = /^([^#\n]*targets: +)\[.*\](?= +# members)/gm;
   const quoted = targets.map((target) => `"${target}"`).join(', ');
   if (markedLine.test(text)) return text.replace(markedLine, (_, key: string) => `${key}[${quoted}]`);
-  const document = parseDocument(text);
-  if (document.errors.length > 0) return undefined;
+  const [document, another] = parseYamlDocuments(text);
+  if (document === undefined || another !== undefined || document.errors.length > 0) return undefined;
   const marked: YAMLSeq[] = [];
   visit(document, { Seq: (_, node) => void (node.comment?.trim() === 'members' && marked.push(node)) });
   const lists = marked.length > 0 ? marked : findScrapeTargets(document, 'etcd');
@@ -59,10 +60,10 @@ export function setScrapeTargets(text: string, targets: readonly string[]): stri
 }
 
 export function readScrapeTarget(text: string, job: string): unknown {
-  return findScrapeTargets(parseDocument(text), job)[0]?.toJSON()[0];
+  return findScrapeTargets(parseYamlDocuments(text)[0] ?? new Document(), job)[0]?.toJSON()[0];
 }
 
-function findScrapeTargets(document: ReturnType<typeof parseDocument>, job: string): YAMLSeq[] {
+function findScrapeTargets(document: Document, job: string): YAMLSeq[] {
   const jobs = document.get('scrape_configs');
   const found = isSeq(jobs) ? jobs.items.find((item) => isMap(item) && item.get('job_name') === job) : undefined;
   const groups = isMap(found) ? found.get('static_configs') : undefined;

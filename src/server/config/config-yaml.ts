@@ -2,7 +2,8 @@
  * Parses config files in YAML, which includes JSON. A separate module, so that the parser is loaded only when a config
  * file is given.
  */
-import { type Document, isScalar, parseAllDocuments, type Tags, visit, type YAMLError } from 'yaml';
+import { type Document, isScalar, type Tags, visit, type YAMLError } from 'yaml';
+import { parseYamlDocuments } from '../../base/text/yaml-documents.ts';
 
 /** Each line that continues without indentation costs another parse of the file. */
 const continuationsMax = 200;
@@ -34,7 +35,7 @@ export function parseConfigDocument(original: string): ConfigDocument {
     offset - padding.length * paddedAt.filter((at) => at < offset).length;
   let firstError: YAMLError | undefined;
   for (let text = original; ;) {
-    const [document] = parseAllDocuments(text, { version: '1.1', uniqueKeys: false, customTags: goCompatibleTags });
+    const [document] = parseYamlDocuments(text, { version: '1.1', uniqueKeys: false, customTags: goCompatibleTags });
     // Go's parser needs no space between a closing quote and a comment.
     const error = document?.errors.find(({ message }) => !message.startsWith('Comments must be separated'));
     if (error === undefined) {
