@@ -1,5 +1,6 @@
 /** Rewrites every segment that has dead rows, on request. The member keeps serving meanwhile. */
 import { failpoint, awaitFailpoint } from '../../../base/failpoint.ts';
+import { obsoleteBytes } from './rewrite-groups.ts';
 import type { StoreComponents } from '../store-components.ts';
 
 export class Defragmentation {
@@ -43,7 +44,7 @@ export class Defragmentation {
     await awaitFailpoint('defragBeforeCopy');
     if (this.#parts.isDisposed) return;
     await rewrites.ended;
-    if (log.tail.deadBytes > 0) {
+    if (obsoleteBytes(log.tail) > 0) {
       commits.leaveTail = true;
       await commits.committed();
       if (commits.leaveError !== undefined) throw commits.leaveError;

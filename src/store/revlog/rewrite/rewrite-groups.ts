@@ -36,6 +36,8 @@ const deadShareOfAll = 0.1;
 const deadSegments = 16;
 /** A segment with fewer dead bytes than this fraction of the segment size is never rewritten. */
 const minShare = 1 / 64;
+/** Far more than the framing of a rewritten segment, which must not be rewritten for ever. */
+const otherRecords = { shareMin: 3 / 4, bytesMin: 1024 * 1024 };
 /** This many adjacent small files are merged into one, even if none of them alone is worth a rewrite. */
 const smallFiles = 8;
 /**
@@ -70,7 +72,7 @@ export function planRewriteGroups<F extends RewriteCandidate>(
       flush();
       continue;
     }
-    const qualifies = f.deadBytes >= minDead && f.deadBytes >= share * f.end;
+    const qualifies = obsoleteBytes(f) >= minDead && obsoleteBytes(f) >= share * f.end;
     const left = liveBytes(f);
     if (!qualifies && left > segmentBytes / 8) {
       flush();
@@ -119,7 +121,7 @@ export function chooseNextRewrite<F extends RewriteCandidate>(
   if (needed <= freeBytes) return { files: first, needed };
   const smallest = groups
     .flat()
-    .filter((f) => f.deadBytes > 0)
+    .filter((f) => obsoleteBytes(f) > 0)
     .sort((a, b) => copiedBytes(a) - copiedBytes(b))[0];
   if (smallest === undefined) return { files: undefined, needed };
   const alone = rewriteSpaceBytes([smallest], segmentBytes);
@@ -137,8 +139,14 @@ export function rewriteMarginBytes(copyBytes: number, segmentBytes: number): num
   return Math.min(scaled, segmentBytes * margin.segmentShareMax);
 }
 
+/** The dead rows of a segment. If it consists mostly of other records, such as replaced roles, those count too. */
+export function obsoleteBytes(f: Pick<RewriteCandidate, 'end' | 'rowBytes' | 'deadBytes'>): number {
+  const otherBytes = f.end - f.rowBytes;
+  return f.deadBytes + (otherBytes >= Math.max(otherRecords.bytesMin, otherRecords.shareMin * f.end) ? otherBytes : 0);
+}
+
 function liveBytes(f: RewriteCandidate): number {
-  return f.end - f.deadBytes;
+  return f.end - obsoleteBytes(f);
 }
 
 function copiedBytes(f: RewriteCandidate): number {

@@ -31,6 +31,14 @@ describe('planRewriteGroups', () => {
     expect(planRewriteGroups(files, limits, (f) => f === files[0])).toEqual([[files[1], files[2]], [files[4]]]);
   });
 
+  it('rewrites a segment of replaced records once, although it has no dead rows', () => {
+    const size = 64 * 2 ** 20;
+    const plan = (one: RewriteCandidate) => planRewriteGroups([one], { ...limits, segmentBytes: size }, none);
+    expect(plan(file(size, 0, { rowBytes: 1000 }))).toHaveLength(1);
+    expect(plan(file(1000, 0))).toEqual([]);
+    expect(plan(file(size, 0, { rowBytes: size / 2 }))).toEqual([]);
+  });
+
   it('selects any segment with dead bytes at threshold 0, and merges eight small ones', () => {
     const files = [file(6400, 1), file(6400, 0), file(6400, 6000)];
     expect(planRewriteGroups(files, { ...limits, share: 0 }, none)).toEqual([[files[0]], [files[2]]]);
