@@ -10,6 +10,7 @@ import { bytesToLatin1 } from '../../base/bytes.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { CooperativeScheduler, type CooperativeTask } from '../../base/slicing/cooperative-scheduler.ts';
 import { SharedWatchEvents } from './change-events.ts';
+import { EventRate } from './event-rate.ts';
 import type { WatchEvent } from './types.ts';
 import type { WatchMatcher } from './watch-matcher.ts';
 import type { Watcher, WatchStream } from './watcher.ts';
@@ -33,6 +34,8 @@ export const pendingWatchBytesMax = 1 << 20;
  */
 const longRoundMs = 5;
 export const watchNotifierPauseMsMax = 100;
+/** During a storm, the pause after a round for more than `watchersPerStep` watchers. Events then share messages. */
+const stormPauseMs = 10;
 
 /** Maximum number of (change, watcher) pairs that `mayHaveUndelivered` compares; they take about 0.2 ms. */
 const comparedPairsMax = 2500;
@@ -75,6 +78,11 @@ export class SyncedWatcherNotifier {
   /** The revisions that are being delivered in the current round. */
   #notifying: readonly Revision[] = noRevisions;
   #pause: Timer | undefined;
+  readonly #rate = new EventRate();
+  /** Whether the latest round had more than `watchersPerStep` watchers. */
+  #isWide = false;
+  /** The events that `#rate` has not counted yet. */
+  #roundEvents = 0;
 
   constructor(hub: NotifierHub, synced: WatchMatcher<Watcher>, clock: Clock) {
     this.#hub = hub;
@@ -236,19 +244,22 @@ export class SyncedWatcherNotifier {
 
   /** Runs rounds until every revision is delivered, including those written meanwhile. */
   *#rounds(first: CooperativeTask): CooperativeTask {
-    let tookMs: number;
+    let pauseMs: number;
     let round = first;
     do {
       const beganMs = this.#clock.mono();
       yield* round;
       this.#notifying = noRevisions;
       yield* this.#hub.answerProgress();
-      tookMs = this.#clock.mono() - beganMs;
+      const endedMs = this.#clock.mono();
+      this.#rate.add(this.#roundEvents, endedMs);
+      this.#roundEvents = 0;
+      const tookMs = endedMs - beganMs;
+      pauseMs = tookMs > longRoundMs ? 3 * tookMs : this.#isWide && this.#rate.isStorm ? stormPauseMs : 0;
       round = this.#round();
-    } while (this.#pending.length > 0 && (tookMs <= longRoundMs || this.isFull));
+    } while (this.#pending.length > 0 && (pauseMs === 0 || this.isFull));
     this.#work = undefined;
-    if (tookMs > longRoundMs)
-      this.#pause = this.#clock.after(Math.min(3 * tookMs, watchNotifierPauseMsMax), this.#resume);
+    if (pauseMs > 0) this.#pause = this.#clock.after(Math.min(pauseMs, watchNotifierPauseMsMax), this.#resume);
   }
 
   /** Delivers all queued revisions to each watcher. */
@@ -287,11 +298,14 @@ export class SyncedWatcherNotifier {
   }
 
   *#notifyWatchers(watchers: readonly Watcher[], notify: NotifyWatcher): CooperativeTask {
+    this.#isWide = watchers.length > watchersPerStep;
     let notified = 0;
     let events = 0;
     for (const some of watchers.length > watchersPerStep ? yield* groupByStream(watchers) : [watchers])
       for (const w of some) {
-        events += notify(w);
+        const sent = notify(w);
+        events += sent;
+        this.#roundEvents += sent;
         if (++notified < watchersPerStep && events < eventsPerStep) continue;
         notified = 0;
         events = 0;

@@ -473,3 +473,23 @@ test('requestProgress notifies only the given watcher of the given stream', () =
   // A progress notification that the stream refuses is dropped, not buffered.
   expect([a.blocked, h.store.watchers.pendingEvents]).toEqual([false, 0]);
 });
+
+test.each([
+  { watchers: 200, writesPerSecond: 2000, isBatched: true },
+  { watchers: 200, writesPerSecond: 400, isBatched: false },
+  { watchers: 64, writesPerSecond: 4000, isBatched: false },
+])('events share messages only in a storm: %o', ({ watchers, writesPerSecond, isBatched }) => {
+  let deliveries = 0;
+  const stream = open('a', () => deliveries++);
+  for (let i = 0; i < watchers; i++) watch(stream);
+  const writes = writesPerSecond / 4;
+  for (let i = 0; i < writes; i++) {
+    h.put('k', `${i}`);
+    h.clock.drain();
+    h.clock.advance(1000 / writesPerSecond);
+  }
+  h.clock.settle();
+  expect(got.get('a9')).toEqual(Array.from({ length: writes }, (_, i) => `k=${i}@${i + 2}`));
+  if (isBatched) expect(deliveries).toBeLessThan((watchers * writes) / 4);
+  else expect(deliveries).toBe(watchers * writes);
+});
