@@ -31,8 +31,11 @@ describe.skipIf(browserPath === undefined)('the console', () => {
 
   it('shows the collected changes again when a filter of Live is deleted', async () => {
     const page = await open('live');
-    const line = page.getByText('live/a').first();
-    await until('a change', () => at.client.put('live/a', '').then(() => line.isVisible()), 30_000, 300);
+    const probe = page.getByText('live/probe').first();
+    await until('the feed', () => at.client.put('live/probe', '').then(() => probe.isVisible()), 30_000, 300);
+    await at.client.put('live/a', '');
+    const line = page.getByText('live/a');
+    await line.waitFor();
     await page.getByLabel('Key or value contains').fill('x');
     await line.waitFor({ state: 'detached' });
     await page.getByLabel('Key or value contains').fill('');

@@ -141,7 +141,7 @@ describe('`util` flags', () => {
       await said('migrate-from-etcd', ...words, '--whole-cluster'),
       await said('migrate-to-etcd', ...words),
     ]).toEqual([text, text]);
-    const options = { dataDir: 'a', to: 'b', walDir: 'c', toWalDir: 'd' };
+    const options = { dataDir: 'a', to: 'b', walDir: 'c', toWalDir: 'd', dropsV2Keys: false };
     expect([from, to].map((f) => f.mock.calls.map(([, given]) => given))).toEqual([
       [{ ...options, wholeCluster: true }],
       [{ ...options, wholeCluster: false }],
