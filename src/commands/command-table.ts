@@ -80,3 +80,13 @@ export async function loadRootCommand(word = ''): Promise<CommandSpec> {
   const commands = await Promise.all((own === undefined ? Object.values(loaders) : [own]).map((load) => load()));
   return { ...bareRootCommand, commands };
 }
+
+/** For help and completion: the root with the commands that these words may name, and summaries of the others. */
+export async function loadRootOutline(words: readonly string[]): Promise<CommandSpec> {
+  const { commandSummaries } = await import('./command-summaries.ts');
+  const isNamed = (name: string): boolean => words.some((word) => word !== '' && name.startsWith(word));
+  const commands = commandSummaries.map(
+    async (summary) => (isNamed(summary.name) && loaders[summary.name]?.()) || summary,
+  );
+  return { ...bareRootCommand, commands: await Promise.all(commands) };
+}

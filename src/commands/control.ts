@@ -6,7 +6,7 @@ import { flagsForCommand, positionalWords } from './cli/find-command.ts';
 import { allGlobalFlags, globalFlags } from './cli/flags/globals.ts';
 import { runCommandTree } from './cli/run.ts';
 import { type CommandSpec, withoutTsetcdOnly } from './cli/spec.ts';
-import { bareRootCommand, loadRootCommand } from './command-table.ts';
+import { bareRootCommand, loadRootCommand, loadRootOutline } from './command-table.ts';
 import { versionBanner } from '../base/version.ts';
 import { stdin, takeOverStandardStreams, writeStdout } from './process/output.ts';
 import { raiseInterruptAgain } from './process/signals.ts';
@@ -67,13 +67,20 @@ async function runClient(
     argv,
     flagsForCommand({ spec: restrict(bareRootCommand), parents: [] }, globals, name),
   );
-  let root = restrict(await loadRootCommand(word));
+  const described = listDescribedWords(argv);
+  let root = restrict(await (described === undefined ? loadRootCommand(word) : loadRootOutline(described)));
   // To etcdctl, the name of a tsetcd command is an unknown word, for which it suggests others.
   if (root.commands?.length === 0) root = restrict(await loadRootCommand());
   return runCommandTree(
     { name, root, globals, env, ownsProcess, runUtil: (args) => runUtil(`${name} util`, args, env, ownsProcess) },
     argv,
   );
+}
+
+/** The words that may name commands, if the command line only prints help or completions. */
+function listDescribedWords(argv: readonly string[]): readonly string[] | undefined {
+  if (argv[0] === '__complete') return [argv[0], ...argv.slice(1, -1)];
+  return argv[0] === 'help' || argv.every((word) => word === '--help' || word === '-h') ? argv : undefined;
 }
 
 async function runUtil(

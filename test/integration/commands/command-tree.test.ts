@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { type CommandSpec, type FlagSpec, withoutTsetcdOnly } from '../../../src/commands/cli/spec.ts';
 import { globalFlags } from '../../../src/commands/cli/flags/globals.ts';
 import { clientRootCommand } from '../../../src/commands/client-commands.ts';
-import { loadRootCommand } from '../../../src/commands/command-table.ts';
+import { loadRootCommand, loadRootOutline } from '../../../src/commands/command-table.ts';
 import { renderManPages } from '../../../src/commands/man.ts';
 import { etcdutlGlobalFlags, etcdutlRootCommand } from '../../../src/commands/util-commands.ts';
 import { etcdServerVersion } from '../../../src/base/version.ts';
@@ -307,6 +307,18 @@ describe('auxiliary commands', () => {
     expect(await script('zsh', 'etcdctl')).toMatch(/^#compdef etcdctl\n[^]*\ncompdef _etcdctl etcdctl\n/);
     expect(await script('fish', 'tsetcd', 'util')).toMatch(/\ncomplete -c tsetcd -f -a '\(__tsetcd_complete\)'\n$/);
     expect(await script('powershell', 'tsetcd')).toContain("-CommandName 'tsetcd'");
+  });
+});
+
+describe('loadRootOutline', () => {
+  it('has the current summaries of all commands; `npm run docs` writes them', async () => {
+    const summarize = ({ name, summary, group, hidden, tsetcdOnly }) => ({ name, summary, group, hidden, tsetcdOnly });
+    expect((await loadRootOutline([])).commands).toEqual(clientRootCommand.commands!.map(summarize));
+  });
+
+  it('loads only the commands that a word may name', async () => {
+    const { commands } = await loadRootOutline(['help', 'mem', '']);
+    expect(commands!.filter((one) => one.run ?? one.commands).map(({ name }) => name)).toEqual(['member', 'help']);
   });
 });
 
