@@ -140,7 +140,7 @@ export class DoubleBarrier {
           { key: this.#ready, only: 'put' },
         ] as const;
         if (last === undefined) return { header, rereadOn };
-        // Whoever sees enough waiters writes the `ready` key, since the last process to arrive may crash before writing it.
+        // Each process that sees enough waiters writes the `ready` key, since the last process to arrive may crash before writing it.
         const response = await client
           .txn()
           .if(isCurrent, compare.createRevision(key, '=', revision))
