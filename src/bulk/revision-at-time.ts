@@ -3,7 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { OperationError } from '../base/operation-error.ts';
 import { clockSkewToleranceMs, type PointInTime } from '../base/text/time.ts';
 import { type ClientOptions, parseEndpoint } from '../client/options.ts';
-import type { ChannelTls } from '../wire/channel-options.ts';
+import type { ChannelTls } from '../wire/client/channel-options.ts';
 
 /** Once one member has returned a revision, the others have this long to respond, ms. */
 const otherMembersWaitMs = 1000;
@@ -55,7 +55,7 @@ async function queryMember(
 ): Promise<RevisionAtResult | Error | undefined> {
   const { address, secure, unix } = parseEndpoint(endpoint, tls !== undefined);
   if (unix) return undefined;
-  const { httpGetText } = await import('../wire/fetch-text.ts');
+  const { httpGetText } = await import('../wire/client/fetch-text.ts');
   const readUserClock = (): number => Date.now() + userClockAheadMs;
   const requestedMs = readUserClock();
   let text: string;

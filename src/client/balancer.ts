@@ -4,7 +4,7 @@
  */
 import { Code, errors, RpcError } from '../api/status.ts';
 import type { CallOptions, Channel } from '../wire/channel.ts';
-import { channelClosedStatus, type ChannelOptions, type ChannelTarget } from '../wire/channel-options.ts';
+import { channelClosedStatus, type ChannelOptions, type ChannelTarget } from '../wire/client/channel-options.ts';
 import { type ConnectionChange, connectionDiagnosticsChannel } from './diagnostics.ts';
 import { parseEndpoint, type ChannelFactory, type BalancerPolicy } from './options.ts';
 import { MemberProbe } from './hang-detection.ts';

@@ -1,7 +1,7 @@
 /** Acts on the failed attempts of unary calls: pauses, discards the token or gives up, as `retry.ts` decides. */
 import { Code, errors, RpcError } from '../api/status.ts';
 import { sleep } from '../base/sleep.ts';
-import { isRefusedStream } from '../wire/reset-status.ts';
+import { isRefusedStream } from '../wire/client/reset-status.ts';
 import { EtcdError, etcdErrorName, unreachableDeadlineError, unreachableError } from './errors.ts';
 import { decideRecovery, isProxyWithoutMember, originalCode, retryBackoffMs, retryRoundsMax } from './retry.ts';
 import type { CallOptions } from '../wire/channel.ts';

@@ -9,7 +9,7 @@ import {
   type Status,
 } from '../api/status.ts';
 import { enableCrossCopyInstanceof } from '../base/cross-copy-instanceof.ts';
-import { channelClosedStatus } from '../wire/channel-options.ts';
+import { channelClosedStatus } from '../wire/client/channel-options.ts';
 
 /** Reasons for a failed call that are not in etcd's error table. */
 type WireReason =

@@ -4,7 +4,7 @@ import type { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../api/gen/e
 import { Code, errors, RpcError, type Status } from '../api/status.ts';
 import type { Timer } from '../base/clock.ts';
 import type { CallOptions, ClientStream } from '../wire/channel.ts';
-import { isRefusedStream } from '../wire/reset-status.ts';
+import { isRefusedStream } from '../wire/client/reset-status.ts';
 import type { BalancerEndpoint } from './balancer.ts';
 import { EtcdError, etcdErrorName, LeaseExpiredError, unreachableError } from './errors.ts';
 import type { CallLayer, OpenedStream } from './layers/layer.ts';

@@ -2,7 +2,7 @@
 import { Auth } from '../api/gen/methods.ts';
 import { RpcError } from '../api/status.ts';
 import type { CallOptions } from '../wire/channel.ts';
-import { channelClosedStatus } from '../wire/channel-options.ts';
+import { channelClosedStatus } from '../wire/client/channel-options.ts';
 import type { BalancerEndpoint, EndpointBalancer } from './balancer.ts';
 import { type ErrorReason, EtcdError } from './errors.ts';
 import { hedgeAttempts } from './hedge.ts';

@@ -2,8 +2,8 @@
 import { utf8Bytes } from '../base/bytes.ts';
 import type { Clock } from '../base/clock.ts';
 import type { Channel } from '../wire/channel.ts';
-import type { ChannelOptions, ChannelTarget, ChannelTls, TlsMaterial } from '../wire/channel-options.ts';
-import { loadTlsFromFiles, type TlsFileNames } from '../wire/tls-from-files.ts';
+import type { ChannelOptions, ChannelTarget, ChannelTls, TlsMaterial } from '../wire/client/channel-options.ts';
+import { loadTlsFromFiles, type TlsFileNames } from '../wire/client/tls-from-files.ts';
 import { validateOptions, type OptionSchema } from './known-options.ts';
 import { decodeIpv6Zone } from '../base/text/member-url.ts';
 

@@ -7,7 +7,7 @@ import type { MethodDef } from '../api/gen/methods.ts';
 import { Auth, Cluster, Election, KV, Lease, Lock, Maintenance } from '../api/gen/methods.ts';
 import { Code, RpcError, damagedRowAfterWrite, errors, noConnectionStatus } from '../api/status.ts';
 import { isStaleToken, etcdErrorName } from './errors.ts';
-import { channelClosedStatus } from '../wire/channel-options.ts';
+import { channelClosedStatus } from '../wire/client/channel-options.ts';
 import { shareBetweenCopies } from './cross-copy-state.ts';
 
 /** Rounds over all endpoints before a read fails, as in etcd's client. */

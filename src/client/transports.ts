@@ -1,9 +1,9 @@
 /** The gRPC implementations that `connect` offers. */
-import { type ChannelTarget, splitTcpAddress } from '../wire/channel-options.ts';
-import { ReloadingClientTls } from '../wire/client-tls.ts';
-import { connectGrpcJs } from '../wire/grpc-js-channel.ts';
-import { connectHttp2 } from '../wire/http2-channel.ts';
-import { findGrpcProxyVariable } from '../wire/no-proxy.ts';
+import { type ChannelTarget, splitTcpAddress } from '../wire/client/channel-options.ts';
+import { ReloadingClientTls } from '../wire/client/client-tls.ts';
+import { connectGrpcJs } from '../wire/client/grpc-js-channel.ts';
+import { connectHttp2 } from '../wire/client/http2-channel.ts';
+import { findGrpcProxyVariable } from '../wire/client/no-proxy.ts';
 import type { ChannelFactory, ConnectOptions } from './options.ts';
 
 const connectBuiltin: ChannelFactory = (target, options) => {

@@ -10,7 +10,7 @@ import { Queue } from '../base/queue.ts';
 import { Code, errors, RpcError, type Status } from '../api/status.ts';
 import type { CallOptions, ClientStream } from '../wire/channel.ts';
 import { isWebPageStatus } from '../wire/grpc-headers.ts';
-import { isRefusedStream } from '../wire/reset-status.ts';
+import { isRefusedStream } from '../wire/client/reset-status.ts';
 import { preferredEndpoint, type BalancerEndpoint } from './balancer.ts';
 import {
   EtcdError,

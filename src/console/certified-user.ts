@@ -1,7 +1,7 @@
 /** Determines the user name of a client that authenticates with a token or certificate instead of a password. */
 import { X509Certificate } from 'node:crypto';
 import type { ClientOptions } from '../client/options.ts';
-import { reloadChannelTls } from '../wire/channel-options.ts';
+import { reloadChannelTls } from '../wire/client/channel-options.ts';
 
 /** The user named by the token, or else the certificate's common name; empty if there is neither. */
 export function userFromTokenOrCert({ token, tls }: Pick<ClientOptions, 'token' | 'tls'>): string {

@@ -21,8 +21,8 @@ import {
   type HttpResponse,
   readRequestBody,
   type UpgradeHandler,
-} from '../wire/http.ts';
-import { acceptWebSocket, refuseUpgrade } from '../wire/websocket.ts';
+} from '../wire/http/http.ts';
+import { acceptWebSocket, refuseUpgrade } from '../wire/http/websocket.ts';
 import { type ClusterAccess, clusterCallTimeoutMs, type LoginCredentials } from './access.ts';
 import { detectClusterProblem, inheritEndpoints } from './methods/cluster-health.ts';
 import { BadRequest } from './bytes.ts';

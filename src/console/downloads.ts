@@ -7,7 +7,7 @@ import { emptyBytes, equalBytes, prefixEnd, utf8Text } from '../base/bytes.ts';
 import { exportEndRecord, exportHeaderRecord, exportKeyValueRecord } from '../bulk/export-records.ts';
 import { isSkippedMirrorKey } from '../bulk/mirror-keys.ts';
 import { snapshotChecksumBytes, SnapshotVerifier } from '../bulk/snapshot-checksum.ts';
-import type { HttpResponse } from '../wire/http.ts';
+import type { HttpResponse } from '../wire/http/http.ts';
 import { clusterCallTimeoutMs, type ClusterAccess } from './access.ts';
 import { BadRequest, parseJsonBytes, mergeOverlappingRanges, parseWireRange, type WireRange } from './bytes.ts';
 import { requireArrayField, requireUintField } from './methods/request.ts';

@@ -1,5 +1,5 @@
 /** Helpers for HTTP requests and responses. */
-import type { HttpRequest, HttpResponse } from '../wire/http.ts';
+import type { HttpRequest, HttpResponse } from '../wire/http/http.ts';
 
 /** Resolves when the response can accept more data, or when the client has disconnected. */
 export function waitForResponseDrain(response: HttpResponse, signal: AbortSignal): Promise<void> {

@@ -1,7 +1,7 @@
 /** Access to the cluster over the network, using the connection options common to all commands. */
 import { Client } from '../client/client.ts';
 import { type ClientOptions, parseEndpoint } from '../client/options.ts';
-import { httpGetText } from '../wire/fetch-text.ts';
+import { httpGetText } from '../wire/client/fetch-text.ts';
 import { type ClusterAccess, consoleMetadata, loginClientOptions, type LoginCredentials } from './access.ts';
 import { userFromTokenOrCert } from './certified-user.ts';
 

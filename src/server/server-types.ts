@@ -10,7 +10,7 @@ import type { Random } from '../base/random.ts';
 import type { RaftMachine } from '../raft/machine.ts';
 import type { GrpcHandlerTable } from '../wire/call.ts';
 import type { Channel } from '../wire/channel.ts';
-import type { HttpHandler, UpgradeHandler } from '../wire/http.ts';
+import type { HttpHandler, UpgradeHandler } from '../wire/http/http.ts';
 import type { InProcessChannel } from '../wire/in-process.ts';
 import type { JsRuntimeMetrics } from '../base/runtime-metrics.ts';
 import type { PasswordHasher } from './auth/password-hasher.ts';

@@ -11,9 +11,9 @@ import type { ProtoCodec, MessageInit } from '../api/proto-io.ts';
 import { Code, RpcError, type Status } from '../api/status.ts';
 import type { ConnectionLoad, CallMetadata, CallPeerInfo } from './call.ts';
 import type { CallOptions, Channel, ClientStream } from './channel.ts';
-import { canceledStatus, channelClosedStatus } from './channel-options.ts';
-import { defaultWireLimits } from './limits.ts';
-import { type CallTransport, GrpcRequestHead, GrpcServer, type GrpcServerOptions, ServerCall } from './server-call.ts';
+import { canceledStatus, channelClosedStatus } from './client/channel-options.ts';
+import { defaultWireLimits } from './server/limits.ts';
+import { type CallTransport, GrpcRequestHead, GrpcServer, type GrpcServerOptions, ServerCall } from './server/server-call.ts';
 
 export interface InProcessOptions extends Omit<GrpcServerOptions, 'limits'> {
   /** The caller as handlers see it. */

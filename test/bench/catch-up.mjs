@@ -31,7 +31,7 @@ let connectHttp2;
 
 /** Loads the CLI's HTTP/2 transport. With grpc-js, generating the puts would use a whole CPU core. */
 async function loadConnections() {
-  const entryPoints = [join(top, 'src/wire/http2-channel.ts')];
+  const entryPoints = [join(top, 'src/wire/client/http2-channel.ts')];
   const [{ text }] = buildSync({
     entryPoints,
     bundle: true,

@@ -31,7 +31,7 @@ import { SnapshotExpiredError } from '../../src/store/revlog/recovery/log-scan.t
 import { hex16 } from '../../src/server/wal/format.ts';
 import type { Timer } from '../../src/base/clock.ts';
 import { DiskError, type DiskThread } from '../../src/base/disk.ts';
-import type { HttpRequest } from '../../src/wire/http.ts';
+import type { HttpRequest } from '../../src/wire/http/http.ts';
 import type { Machine, Process } from './machine.ts';
 import { RefusedSnapshots } from './refused-snapshots.ts';
 import type { ClusterMember } from '../../src/server/membership/member-json.ts';

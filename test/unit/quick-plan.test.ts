@@ -5,8 +5,8 @@ const files = {
   'README.md': '',
   'src/lease/lessor.ts': '',
   'src/lease/queue.ts': '',
-  'src/wire/port.ts': '',
-  'src/wire/listener.ts': '',
+  'src/wire/server/port.ts': '',
+  'src/wire/server/listener.ts': '',
   'src/host/workers.ts': "new URL('../../dist/workers/a.cjs')",
   'src/lease/heap.ts': "import './sift.ts';",
   'src/lease/sift.ts': '',
@@ -19,7 +19,7 @@ const files = {
   'test/unit/lease/lessor-expiry.test.ts': '',
   'test/unit/lease/lessors.test.ts': '',
   'test/integration/wire/port.test.ts': "import { a } from '../../../src/host/workers.ts';",
-  'test/integration/wire/listener.test.ts': "import { a } from '../../support/cluster.ts';",
+  'test/integration/wire/server/listener.test.ts': "import { a } from '../../support/cluster.ts';",
   'test/support/cluster.ts': "import { b } from './member.ts';",
   'test/support/member.ts': "import { a } from './cluster.ts'; spawn('bin/tsetcd');",
   'test/system/drill.test.ts': '',
@@ -61,8 +61,8 @@ describe('the quick check', () => {
   });
 
   it('builds only if a test or one of its helpers uses the built program', () => {
-    expect(plan('src/wire/port.ts').needsBuild).toBe(false);
-    expect(plan('src/wire/listener.ts').needsBuild).toBe(true);
+    expect(plan('src/wire/server/port.ts').needsBuild).toBe(false);
+    expect(plan('src/wire/server/listener.ts').needsBuild).toBe(true);
   });
 
   it('neither lints nor runs a deleted file', () => {

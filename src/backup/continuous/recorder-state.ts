@@ -1,5 +1,5 @@
 /** The state transitions of the continuous backup recorder, as pure functions. */
-import { progressBytes } from '../../wire/limits.ts';
+import { progressBytes } from '../../wire/server/limits.ts';
 
 /**
  * - `resuming`: changes cannot be restored yet. The watch is not open, or the chain has no base backup.

@@ -18,7 +18,7 @@ import { observedMemberId, didEndpointRespond, type Observation } from './observ
 import { loginToAnyMember } from '../shared-login.ts';
 import { findSuspectedSilentMembers, memberSilenceMsMax } from './silent-members.ts';
 import { type ProbeOptions, type EndpointProbe, probeEndpoint } from './endpoint-probe.ts';
-import { canonicalEndpointAddress } from '../../wire/channel-options.ts';
+import { canonicalEndpointAddress } from '../../wire/client/channel-options.ts';
 import { clientClock, waitAtMost } from '../timers.ts';
 import { sleep } from '../../base/sleep.ts';
 import { findHostAddresses } from '../../wire/dial/host-lookup.ts';

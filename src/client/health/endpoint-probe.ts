@@ -13,8 +13,8 @@ import {
   splitTcpAddress,
   expectedServerName,
   type ChannelTarget,
-} from '../../wire/channel-options.ts';
-import { ClientTlsContext, preventChainLoop } from '../../wire/client-tls.ts';
+} from '../../wire/client/channel-options.ts';
+import { ClientTlsContext, preventChainLoop } from '../../wire/client/client-tls.ts';
 import { Client } from '../client.ts';
 import { etcdErrorName } from '../errors.ts';
 import { keyUsageLimit } from '../../base/tls-info.ts';

@@ -5,7 +5,7 @@
 import { connect as connectTcp, isIP } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { clampTimerDelay } from '../../base/timer-delay.ts';
-import { ClientTlsContext, preventChainLoop } from '../../wire/client-tls.ts';
+import { ClientTlsContext, preventChainLoop } from '../../wire/client/client-tls.ts';
 import { isHostResolvable, type ProbeOptions, type CertValidityPeriod } from './endpoint-probe.ts';
 import { describeUrlProblem, parseMemberUrl } from '../../base/text/member-url.ts';
 import { describeDialErrors, hostLookupOptions } from '../../wire/dial/host-lookup.ts';

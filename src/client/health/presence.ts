@@ -24,7 +24,7 @@ import {
   memberIdFromMetrics,
 } from './observation.ts';
 import { findSilentMembers } from './silent-members.ts';
-import { canonicalEndpointAddress } from '../../wire/channel-options.ts';
+import { canonicalEndpointAddress } from '../../wire/client/channel-options.ts';
 import { findUndialableMemberUrls, type MemberUrlProblem } from '../../base/text/member-url.ts';
 
 /** The health of one member. */

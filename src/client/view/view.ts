@@ -1,6 +1,6 @@
 /** A live, typed copy of a prefix. `synchronizer.ts` keeps it current. */
 import { RpcError } from '../../api/status.ts';
-import { channelClosedStatus } from '../../wire/channel-options.ts';
+import { channelClosedStatus } from '../../wire/client/channel-options.ts';
 import { validateOptions, type OptionSchema, waitOptionSchema } from '../known-options.ts';
 import { interruptibleGenerator } from '../interruptible-generator.ts';
 import { allowManyAbortListeners, combineAbortSignals } from '../signals.ts';

@@ -17,12 +17,12 @@ import { createPprofHandler } from '../../server/http/pprof.ts';
 import { GrpcProxy, type GrpcProxyOptions } from '../../server/proxy/grpc-proxy.ts';
 import { createGrpcCallLogger } from '../../server/proxy/call-log.ts';
 import { createProxyHttpHandler, type ProxyRoutesOptions } from '../../server/proxy/http.ts';
-import type { ChannelTls, TlsMaterial } from '../../wire/channel-options.ts';
-import { loadTlsFromFiles } from '../../wire/tls-from-files.ts';
-import { connectHttp2 } from '../../wire/http2-channel.ts';
-import { wireLimitsFromFlags, type WireLimits } from '../../wire/limits.ts';
-import { ClientListener } from '../../wire/listener.ts';
-import { GrpcServer } from '../../wire/server-call.ts';
+import type { ChannelTls, TlsMaterial } from '../../wire/client/channel-options.ts';
+import { loadTlsFromFiles } from '../../wire/client/tls-from-files.ts';
+import { connectHttp2 } from '../../wire/client/http2-channel.ts';
+import { wireLimitsFromFlags, type WireLimits } from '../../wire/server/limits.ts';
+import { ClientListener } from '../../wire/server/listener.ts';
+import { GrpcServer } from '../../wire/server/server-call.ts';
 import type { ParsedFlags } from '../cli/flags/flags.ts';
 import { parseOptionalPrefix } from '../cli/flags/prefix-argument.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
@@ -31,7 +31,7 @@ import { discoverProxyEndpoints } from './discover.ts';
 import { formatListenError, neverResolvingExitCode, notifySystemdReady, parseTcpAddress } from '../process/daemon.ts';
 import type { GrpcProxyFlags } from './commands.ts';
 import type { FlagName } from '../cli/spec.ts';
-import { getFromMember } from '../../wire/fetch-text.ts';
+import { getFromMember } from '../../wire/client/fetch-text.ts';
 
 /** Twice the shortest interval of pings that etcd accepts by default. */
 const defaultKeepaliveMs = 10_000;

@@ -2,7 +2,7 @@
 import type { ClientOptions } from '../../client/options.ts';
 import { BootstrapError } from '../../server/bootstrap/bootstrap.ts';
 import type { TokenDiscoveryConfig } from '../../server/config/config.ts';
-import { connectHttp2 } from '../../wire/http2-channel.ts';
+import { connectHttp2 } from '../../wire/client/http2-channel.ts';
 import { loadClientTls, resolveUserAndPassword } from '../cli/connection/client-options.ts';
 import { OperationError } from '../../base/operation-error.ts';
 

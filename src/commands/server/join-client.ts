@@ -4,7 +4,7 @@
 import type { ClientOptions } from '../../client/options.ts';
 import type { ServerConfig } from '../../server/config/config.ts';
 import type { JoinConfig } from '../../server/config/join.ts';
-import { connectHttp2 } from '../../wire/http2-channel.ts';
+import { connectHttp2 } from '../../wire/client/http2-channel.ts';
 import { loadClientTls } from '../cli/connection/client-options.ts';
 import { readPasswordFile } from '../cli/connection/login.ts';
 import { JoinError } from '../../ops/join/join-error.ts';

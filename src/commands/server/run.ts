@@ -29,7 +29,7 @@ import { RealDisk } from '../../host/disk/real-disk.ts';
 import type { ServerConfig } from '../../server/config/config.ts';
 import { adviseOnConfigFile } from '../../server/config/file-advice.ts';
 import { MemberRemovedError, startServer } from '../../server/server.ts';
-import { formatHeaderTraceLine, setHeaderTrace, wantsHeaderTrace } from '../../wire/header-trace.ts';
+import { formatHeaderTraceLine, setHeaderTrace, wantsHeaderTrace } from '../../wire/server/header-trace.ts';
 import { notifySystemdReady } from '../process/daemon.ts';
 import { checkHealth, serveHealthSocket } from './container.ts';
 import { formatReadyMessage } from './terminal-log.ts';

@@ -17,10 +17,10 @@ import { browserCommand } from '../../host/platform/commands.ts';
 import { RealClock } from '../../host/real-clock.ts';
 import { TlsFiles } from '../../host/tls/tls-files.ts';
 import { GrpcHandlerTable } from '../../wire/call.ts';
-import { connectHttp2 } from '../../wire/http2-channel.ts';
-import { defaultWireLimits } from '../../wire/limits.ts';
-import { ClientListener } from '../../wire/listener.ts';
-import { GrpcServer } from '../../wire/server-call.ts';
+import { connectHttp2 } from '../../wire/client/http2-channel.ts';
+import { defaultWireLimits } from '../../wire/server/limits.ts';
+import { ClientListener } from '../../wire/server/listener.ts';
+import { GrpcServer } from '../../wire/server/server-call.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { bracketHost } from '../../base/host-port.ts';
 

@@ -41,7 +41,7 @@ import {
   probeHttp,
   toPeerTarget,
 } from '../../client/health/endpoint-probe.ts';
-import { canonicalEndpointAddress } from '../../wire/channel-options.ts';
+import { canonicalEndpointAddress } from '../../wire/client/channel-options.ts';
 import { fetchDataHashes } from './data-hashes.ts';
 import type { DoctorFacts } from './facts.ts';
 import { diskLatencyThresholds } from './metric-rules.ts';

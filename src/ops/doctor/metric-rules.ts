@@ -6,7 +6,7 @@ import { compactionWarning } from '../../client/health/space-advice.ts';
 import type { RuleContext, DoctorFinding, RespondingMember } from './rule-context.ts';
 import { pluralizeCount } from '../../base/text/plural.ts';
 import { type DiskLatencyLimits, detectSlowDisk } from './latency.ts';
-import { adviseOnConnectionLimit } from '../../wire/limits.ts';
+import { adviseOnConnectionLimit } from '../../wire/server/limits.ts';
 
 /**
  * Disk latency thresholds in seconds. Latency at the warning level can cost a member its leadership; at the critical

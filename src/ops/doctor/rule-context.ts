@@ -7,7 +7,7 @@ import { parseEndpoint } from '../../client/options.ts';
 import { quoteIfUnprintable, argumentToBytes } from '../../base/text/quote.ts';
 import type { MemberHealth } from '../../client/health/presence.ts';
 import type { EndpointProbe } from '../../client/health/endpoint-probe.ts';
-import { canonicalEndpointAddress } from '../../wire/channel-options.ts';
+import { canonicalEndpointAddress } from '../../wire/client/channel-options.ts';
 import { type ClusterHealth, computeClusterHealth } from '../../client/health/cluster-check.ts';
 import type { DoctorFacts } from './facts.ts';
 import { probesWithLatestMetrics } from './latency.ts';

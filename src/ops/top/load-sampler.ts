@@ -10,7 +10,7 @@ import { isGrpcProxyMemberList, fetchMemberList } from '../../client/health/memb
 import { classifyMembers } from '../../client/health/presence.ts';
 import { type Observation, memberIdFromMetrics } from '../../client/health/observation.ts';
 import { probeHttp, type ProbeOptions } from '../../client/health/endpoint-probe.ts';
-import { canonicalEndpointAddress } from '../../wire/channel-options.ts';
+import { canonicalEndpointAddress } from '../../wire/client/channel-options.ts';
 import { formatRpcError } from '../../client/rpc-error-text.ts';
 import type { ClientLoad } from '../../api/client-load.ts';
 import { rankClients } from '../../api/client-ranking.ts';

@@ -2,7 +2,7 @@
 import { type Server } from 'node:net';
 import { splitHostPort, toListenOptions } from '../../base/host-port.ts';
 import { lookupInHostsFile } from '../../host/platform/hosts-file.ts';
-import { bindServer, BoundPort, type ListenAddress } from '../../wire/port.ts';
+import { bindServer, BoundPort, type ListenAddress } from '../../wire/server/port.ts';
 import { decodeIpv6Zone } from '../../base/text/member-url.ts';
 
 /**

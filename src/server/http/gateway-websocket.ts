@@ -2,8 +2,8 @@
  * The JSON gateway over WebSocket, for clients that cannot read a streamed HTTP response. All gateway paths accept it.
  */
 import type { Duplex } from 'node:stream';
-import type { HttpRequest } from '../../wire/http.ts';
-import { acceptWebSocket, refuseUpgrade } from '../../wire/websocket.ts';
+import type { HttpRequest } from '../../wire/http/http.ts';
+import { acceptWebSocket, refuseUpgrade } from '../../wire/http/websocket.ts';
 import { JsonGateway } from './gateway.ts';
 
 /** Takes over the socket of an upgrade request for one of the gateway's paths. */

@@ -20,10 +20,10 @@ import {
   type HttpHeaders,
   type HttpRequest,
   type HttpResponse,
-} from '../../wire/http.ts';
+} from '../../wire/http/http.ts';
 import { InProcessChannel, type InProcessCallOptions, withEncodedResponse } from '../../wire/in-process.ts';
-import { forwardedForHeader } from '../../wire/metadata.ts';
-import type { GrpcServerOptions } from '../../wire/server-call.ts';
+import { forwardedForHeader } from '../../wire/server/metadata.ts';
+import type { GrpcServerOptions } from '../../wire/server/server-call.ts';
 import { encodedToJsonChunks, type JsonChunks } from './encoded-json.ts';
 import { countPartBytes, type MessageParts } from './field-reader.ts';
 import { JsonError, JsonReader, type JsonNode } from './json-reader.ts';

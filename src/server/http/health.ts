@@ -3,13 +3,13 @@ import { openEndedKeyRange } from '../../store/key-ranges.ts';
 import { alarmName } from '../alarm/alarm-store.ts';
 import type { Log } from '../../base/log.ts';
 import type { MetricFamily, Counter, Gauge } from '../../base/metrics.ts';
-import type { HttpRequest, HttpResponse } from '../../wire/http.ts';
+import type { HttpRequest, HttpResponse } from '../../wire/http/http.ts';
 import {
   plainTextContentType,
   rejectDisallowedMethod,
   sendHttpResponse,
   sendTextResponse,
-} from '../../wire/http-responses.ts';
+} from '../../wire/http/http-responses.ts';
 import type { MemberFacade } from '../consensus/facade.ts';
 import { CompactedError, CorruptRowError, FutureRevisionError } from '../mvcc/errors.ts';
 

@@ -1,7 +1,7 @@
 /** Reads the requests of a streaming call from an HTTP body, one JSON value after the other, no faster than they are served. */
 import { errors, RpcError } from '../../api/status.ts';
 import type { Clock } from '../../base/clock.ts';
-import type { HttpRequest } from '../../wire/http.ts';
+import type { HttpRequest } from '../../wire/http/http.ts';
 import type { InProcessStream } from '../../wire/in-process.ts';
 import { IncompleteJsonError, JsonReader, type JsonNode } from './json-reader.ts';
 

@@ -10,7 +10,7 @@
 import type { Clock } from '../../base/clock.ts';
 import type { CooperativeScheduler, CooperativeTask } from '../../base/slicing/cooperative-scheduler.ts';
 import { timeSliceMs } from '../../base/slicing/time-slices.ts';
-import type { HttpHeaders, HttpResponse } from '../../wire/http.ts';
+import type { HttpHeaders, HttpResponse } from '../../wire/http/http.ts';
 import type { ConnectionLoad } from '../../wire/call.ts';
 
 /** Characters written at a time, which takes about 0.1 ms. */

@@ -2,7 +2,7 @@
 import { Code, RpcError } from '../../api/status.ts';
 import { bytesToLatin1, latin1ToBytes } from '../../base/bytes.ts';
 import { mapNumberParseError, parseDuration } from '../../base/text/go-numbers.ts';
-import type { HttpRequest } from '../../wire/http.ts';
+import type { HttpRequest } from '../../wire/http/http.ts';
 
 export const kvPathPrefix = '/kv/';
 

@@ -1,6 +1,6 @@
 /** Decides which web pages may call the client port. Programs send no `Origin`, and are not affected. */
 import { isIP } from 'node:net';
-import type { HttpRequest } from '../../wire/http.ts';
+import type { HttpRequest } from '../../wire/http/http.ts';
 import { kvPathPrefix } from './kv-request.ts';
 
 export interface OriginRules {

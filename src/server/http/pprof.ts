@@ -3,13 +3,13 @@
  * and similar programs. Go's profiles without a counterpart are answered with an explanation.
  */
 import { Session } from 'node:inspector/promises';
-import type { HttpHandler, HttpRequest, HttpResponse } from '../../wire/http.ts';
+import type { HttpHandler, HttpRequest, HttpResponse } from '../../wire/http/http.ts';
 import {
   plainTextContentType,
   rejectDisallowedMethod,
   sendHttpResponse,
   sendTextResponse,
-} from '../../wire/http-responses.ts';
+} from '../../wire/http/http-responses.ts';
 import { hasHeapProfiler } from '../../host/platform/runtime.ts';
 
 const root = '/debug/pprof/';

@@ -2,7 +2,7 @@
 import { constants, gzip } from 'node:zlib';
 import { errors, type Status } from '../../api/status.ts';
 import type { Log } from '../../base/log.ts';
-import { type HttpHandler, type HttpRequest, type HttpResponse, percentDecodePath } from '../../wire/http.ts';
+import { type HttpHandler, type HttpRequest, type HttpResponse, percentDecodePath } from '../../wire/http/http.ts';
 import type { MemberFacade } from '../consensus/facade.ts';
 import {
   plainTextContentType,
@@ -10,7 +10,7 @@ import {
   rejectDisallowedMethod,
   sendHttpResponse,
   sendTextResponse,
-} from '../../wire/http-responses.ts';
+} from '../../wire/http/http-responses.ts';
 import { formatVersionResponse } from '../membership/member-json.ts';
 import type { HealthPages } from './health.ts';
 import { kvPathPrefix } from './kv-request.ts';

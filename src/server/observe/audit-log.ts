@@ -10,8 +10,8 @@ import { compareBytes, hasPrefix, isUnboundedRangeEnd, utf8Bytes } from '../../b
 import type { Clock } from '../../base/clock.ts';
 import { formatLogTimestamp } from '../../base/step-trace.ts';
 import type { CallMetadata, CallPeerInfo } from '../../wire/call.ts';
-import { forwardedForAddresses } from '../../wire/metadata.ts';
-import type { CompletedCallInfo, MethodObserver, GrpcCallObserver } from '../../wire/observer.ts';
+import { forwardedForAddresses } from '../../wire/server/metadata.ts';
+import type { CompletedCallInfo, MethodObserver, GrpcCallObserver } from '../../wire/server/observer.ts';
 import {
   extractAuditFields,
   extractAuditedKeys,

@@ -7,7 +7,7 @@ import type { ClientUsage, UsageResponse } from '../../api/gen/tsetcdpb.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { HandleList } from '../../base/handle-list.ts';
 import type { CallPeerInfo } from '../../wire/call.ts';
-import type { CompletedCallInfo, GrpcCallObserver, MethodObserver } from '../../wire/observer.ts';
+import type { CompletedCallInfo, GrpcCallObserver, MethodObserver } from '../../wire/server/observer.ts';
 
 const periodMs = 10_000;
 /** Maximum number of rows per period. When it is reached, the less busy half is dropped. */

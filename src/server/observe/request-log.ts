@@ -25,7 +25,7 @@ import {
   slowTraceThresholdMs,
   formatLogTimestamp,
 } from '../../base/step-trace.ts';
-import type { CompletedCallInfo, MethodObserver, GrpcCallObserver } from '../../wire/observer.ts';
+import type { CompletedCallInfo, MethodObserver, GrpcCallObserver } from '../../wire/server/observer.ts';
 import { isReadOnlyTxn } from '../txn/checks.ts';
 import { formatRequestKeys, formatPutForLog, formatRangeForLog, formatTxnForLog } from '../txn/request-text.ts';
 

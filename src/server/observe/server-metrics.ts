@@ -16,7 +16,7 @@ import {
 } from '../../base/metrics.ts';
 import type { JsRuntimeMetrics } from '../../base/runtime-metrics.ts';
 import type { GrpcHandlerTable, CallMetadata } from '../../wire/call.ts';
-import type { CompletedCallInfo, MethodObserver, GrpcCallObserver } from '../../wire/observer.ts';
+import type { CompletedCallInfo, MethodObserver, GrpcCallObserver } from '../../wire/server/observer.ts';
 import type { ApplyResult } from '../../api/proposal.ts';
 import { featureGates } from '../config/flag-table.ts';
 import type { Member } from '../consensus/member.ts';

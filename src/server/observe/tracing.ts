@@ -3,7 +3,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
 import type { Random } from '../../base/random.ts';
 import type { CallTracer } from '../../base/trace.ts';
-import { connectHttp2 } from '../../wire/http2-channel.ts';
+import { connectHttp2 } from '../../wire/client/http2-channel.ts';
 import type { TracingConfig } from '../config/config.ts';
 import { OtlpSpanExporter } from './span-exporter.ts';
 import { Tracer } from './tracer.ts';

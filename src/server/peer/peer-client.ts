@@ -3,9 +3,9 @@ import { Agent, type ClientRequest, type IncomingMessage, request } from 'node:h
 import { Agent as TlsAgent, request as secureRequest } from 'node:https';
 import { connect, type LookupFunction, type NetConnectOpts } from 'node:net';
 import { connect as connectTls, type ConnectionOptions, type TLSSocket } from 'node:tls';
-import { progressBytes } from '../../wire/limits.ts';
-import { buildClientTlsAlert, parseKeyLogSecret } from '../../wire/tls-alert.ts';
-import { formatTlsHandshakeError } from '../../wire/tls-error-messages.ts';
+import { progressBytes } from '../../wire/server/limits.ts';
+import { buildClientTlsAlert, parseKeyLogSecret } from '../../wire/server/tls-alert.ts';
+import { formatTlsHandshakeError } from '../../wire/server/tls-error-messages.ts';
 import { describeUrlProblem, parseMemberUrl } from '../../base/text/member-url.ts';
 import { tlsServerName } from '../../base/host-port.ts';
 import { checkMemberIdentity } from '../../host/platform/certificate-rules.ts';

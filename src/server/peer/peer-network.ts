@@ -8,7 +8,7 @@ import type { Disk, DiskThread } from '../../base/disk.ts';
 import type { Log } from '../../base/log.ts';
 import type { MetricsRegistry } from '../../base/metrics.ts';
 import type { MemberId } from '../../raft/types.ts';
-import type { HttpHandler } from '../../wire/http.ts';
+import type { HttpHandler } from '../../wire/http/http.ts';
 import type { RemoteClusterSource } from '../membership/remote-cluster.ts';
 import type { ServerConfig } from '../config/config.ts';
 import type { Member } from '../consensus/member.ts';

@@ -9,7 +9,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
 import { entriesPayloadBytes } from '../../raft/message.ts';
 import { type MemberId, type Message, MessageType } from '../../raft/types.ts';
-import type { HttpResponse } from '../../wire/http.ts';
+import type { HttpResponse } from '../../wire/http/http.ts';
 import type { PeerReachability } from '../consensus/peer-transport.ts';
 import type { LocalMemberIdentity } from './compatibility.ts';
 import type { PeerClient } from './peer-client.ts';

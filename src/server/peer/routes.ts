@@ -14,7 +14,7 @@ import { LeaseInternalRequest, LeaseInternalResponse } from '../../api/gen/lease
 import { bareErrorText, errors, type Status } from '../../api/status.ts';
 import { utf8Text } from '../../base/bytes.ts';
 import type { Clock } from '../../base/clock.ts';
-import { RepeatLimiter } from '../../wire/repeat-limiter.ts';
+import { RepeatLimiter } from '../../wire/server/repeat-limiter.ts';
 import type { Disk, DiskThread } from '../../base/disk.ts';
 import { formatDuration } from '../../base/duration.ts';
 import { failpoint } from '../../base/failpoint.ts';
@@ -27,13 +27,13 @@ import { formatIdAsHex } from '../membership/ids.ts';
 import { StoreCorruptError, type Revision } from '../../store/backend.ts';
 import { stringifyGoJson, formatMemberJson, formatVersionResponse } from '../membership/member-json.ts';
 import type { CallPeerInfo } from '../../wire/call.ts';
-import { type HttpHandler, type HttpRequest, type HttpResponse, readRequestBody } from '../../wire/http.ts';
+import { type HttpHandler, type HttpRequest, type HttpResponse, readRequestBody } from '../../wire/http/http.ts';
 import {
   plainTextContentType,
   rejectDisallowedMethod,
   sendHttpResponse,
   sendTextResponse,
-} from '../../wire/http-responses.ts';
+} from '../../wire/http/http-responses.ts';
 import {
   clusterIdMismatchMessage,
   parseHexMemberId,

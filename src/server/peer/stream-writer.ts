@@ -7,7 +7,7 @@ import { failpoint } from '../../base/failpoint.ts';
 import { Queue } from '../../base/queue.ts';
 import { inflightBytesMax } from '../../raft/tracker/inflights.ts';
 import { type Message, MessageType } from '../../raft/types.ts';
-import type { HttpResponse } from '../../wire/http.ts';
+import type { HttpResponse } from '../../wire/http/http.ts';
 import { createPeerStreamEncoder, type PeerStreamEncoder } from './framing.ts';
 
 export type PeerStreamKind = 'message' | 'msgapp';

@@ -20,7 +20,7 @@ import type {
 import type { BackendView, StoreCorruptError, Revision, StoreFiles } from '../../store/backend.ts';
 import { BoltSnapshot } from '../../store/bbolt/bolt-snapshot.ts';
 import { revlogFormatVersion } from '../../store/revlog/format.ts';
-import type { HttpResponse } from '../../wire/http.ts';
+import type { HttpResponse } from '../../wire/http/http.ts';
 import type { LocalMemberIdentity } from './compatibility.ts';
 import { PeerClient, type PeerDialTls } from './peer-client.ts';
 import type { FencingTransport, PartitionReport, PeerNewestWrite } from '../fencing/evidence.ts';

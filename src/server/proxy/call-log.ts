@@ -2,7 +2,7 @@
 import { Code, grpcCodeName } from '../../api/status.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
-import type { GrpcCallObserver } from '../../wire/observer.ts';
+import type { GrpcCallObserver } from '../../wire/server/observer.ts';
 import { grpcMethodType } from './metrics.ts';
 
 /** Codes that an operator should examine; other refusals are caused by clients. */

@@ -3,14 +3,14 @@
  */
 import type { Log } from '../../base/log.ts';
 import type { Client } from '../../client/client.ts';
-import type { HttpHandler, HttpRequest, HttpResponse } from '../../wire/http.ts';
+import type { HttpHandler, HttpRequest, HttpResponse } from '../../wire/http/http.ts';
 import {
   plainTextContentType,
   prometheusContentType,
   rejectDisallowedMethod,
   sendHttpResponse,
   sendTextResponse,
-} from '../../wire/http-responses.ts';
+} from '../../wire/http/http-responses.ts';
 import { isAuthRefusal } from './credentials.ts';
 
 /** How long to wait for a read, and for a watch to be confirmed, ms, as in etcd's proxy. */

@@ -3,7 +3,7 @@
  */
 import { MetricsRegistry, type Counter, type Gauge } from '../../base/metrics.ts';
 import { Code } from '../../api/status.ts';
-import type { GrpcCallObserver } from '../../wire/observer.ts';
+import type { GrpcCallObserver } from '../../wire/server/observer.ts';
 
 /** Process metrics, read on each scrape. */
 export interface ProxyProcessMetrics {

@@ -13,8 +13,8 @@ import {
   type StreamCall,
   type UnaryCall,
 } from '../../wire/call.ts';
-import { canceledStatus } from '../../wire/channel-options.ts';
-import { forwardedForAddresses, forwardedForHeader } from '../../wire/metadata.ts';
+import { canceledStatus } from '../../wire/client/channel-options.ts';
+import { forwardedForAddresses, forwardedForHeader } from '../../wire/server/metadata.ts';
 import { identityFromMetadata, type CallerIdentity } from './identity.ts';
 import type { MemberMonitor } from './member-monitor.ts';
 import type { PatientCallOptions } from './member-wait-layer.ts';

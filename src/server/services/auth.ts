@@ -10,7 +10,7 @@ import {
 import { Auth, type MethodDef } from '../../api/gen/methods.ts';
 import { errors, type Status } from '../../api/status.ts';
 import type { UnaryCall } from '../../wire/call.ts';
-import { forwardedForAddresses } from '../../wire/metadata.ts';
+import { forwardedForAddresses } from '../../wire/server/metadata.ts';
 import type { ApplyResult, RaftRequest } from '../../api/proposal.ts';
 import type { LoginBackoff } from '../auth/login-backoff.ts';
 import { type ServiceContext } from './context.ts';

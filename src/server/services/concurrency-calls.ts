@@ -24,7 +24,7 @@ import {
 } from '../../client/concurrency/wait-queue.ts';
 import type { CallerLogin, UnaryCall } from '../../wire/call.ts';
 import { InProcessChannel } from '../../wire/in-process.ts';
-import { noopCallObserver } from '../../wire/observer.ts';
+import { noopCallObserver } from '../../wire/server/observer.ts';
 import type { ServiceContext } from './context.ts';
 
 /** TTL of the lease that the server creates for a caller that specifies no lease, in seconds. It is never renewed. */

@@ -1,6 +1,6 @@
 /** Divides the process's file descriptors between clients and the store. A descriptor count of 0 means unknown. */
 import { openSegmentsMin } from '../../store/revlog/segment-readers.ts';
-import { defaultWireLimits } from '../../wire/limits.ts';
+import { defaultWireLimits } from '../../wire/server/limits.ts';
 
 /**
  * File descriptors that clients may not use. They are reserved for Node itself (about 35), the log, `openSegmentsMin`

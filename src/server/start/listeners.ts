@@ -11,13 +11,13 @@ import {
 import type { CleanupStack } from './cleanup-stack.ts';
 import type { Log } from '../../base/log.ts';
 import { GrpcHandlerTable } from '../../wire/call.ts';
-import type { HttpHandler, UpgradeHandler } from '../../wire/http.ts';
-import { plainTextContentType, sendHttpResponse } from '../../wire/http-responses.ts';
-import { wireLimitsFromFlags, type WireLimits } from '../../wire/limits.ts';
+import type { HttpHandler, UpgradeHandler } from '../../wire/http/http.ts';
+import { plainTextContentType, sendHttpResponse } from '../../wire/http/http-responses.ts';
+import { wireLimitsFromFlags, type WireLimits } from '../../wire/server/limits.ts';
 import type { TlsFiles } from '../../host/tls/tls-files.ts';
 import type { Backend } from '../../store/backend.ts';
-import type { ClientListener, ListenerTls } from '../../wire/listener.ts';
-import type { SharedConnectionCount } from '../../wire/port.ts';
+import type { ClientListener, ListenerTls } from '../../wire/server/listener.ts';
+import type { SharedConnectionCount } from '../../wire/server/port.ts';
 import type { ServerConfig } from '../config/config.ts';
 import { isSecureUrl } from '../config/tls.ts';
 import { etcdServerVersion } from '../../base/version.ts';
@@ -39,7 +39,7 @@ import { SlowRequestLog } from '../observe/request-log.ts';
 import { type ServerMetrics, type ProcessMetricsSource } from '../observe/server-metrics.ts';
 import type { RevisionTimes } from '../times/revision-times.ts';
 import type { AuditLog } from '../observe/audit-log.ts';
-import type { GrpcCallObserver } from '../../wire/observer.ts';
+import type { GrpcCallObserver } from '../../wire/server/observer.ts';
 import type { Tracing } from '../observe/tracing.ts';
 import type { ServerOptions } from '../server-types.ts';
 import type { ClientTable } from '../observe/client-table.ts';
@@ -204,8 +204,8 @@ export async function openClientServer(parts: ClientServerOptions): Promise<Clie
   // The gRPC server modules are imported lazily, since only members that listen on a port need them.
   const onHandlerError = createHandlerErrorCallback(log, options.onFatal);
   const [{ GrpcServer }, { ClientListener }] = await Promise.all([
-    import('../../wire/server-call.ts'),
-    import('../../wire/listener.ts'),
+    import('../../wire/server/server-call.ts'),
+    import('../../wire/server/listener.ts'),
   ]);
   const requestLog = new SlowRequestLog(metrics.observer(), {
     log,
@@ -437,8 +437,8 @@ export async function openPeerServer(
 ): Promise<(port: ReservedPort) => () => Promise<void>> {
   const { config, clock, log } = options;
   const [{ GrpcServer }, { ClientListener }] = await Promise.all([
-    import('../../wire/server-call.ts'),
-    import('../../wire/listener.ts'),
+    import('../../wire/server/server-call.ts'),
+    import('../../wire/server/listener.ts'),
   ]);
   const grpc = new GrpcServer({
     table: new GrpcHandlerTable(),

@@ -9,7 +9,7 @@ import { CallCredentials, ChannelCredentials, type Client, type experimental } f
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls, type ConnectionOptions } from 'node:tls';
 import { preventChainLoop } from '../../host/platform/peer-certificate.ts';
-import { tcpKeepaliveOptions } from '../channel-options.ts';
+import { tcpKeepaliveOptions } from '../client/channel-options.ts';
 import { systemDialClock as clock } from './dial-clock.ts';
 import { findHostAddresses } from './host-lookup.ts';
 import { openProxyTunnel } from './proxy-tunnel.ts';

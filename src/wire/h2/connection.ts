@@ -11,11 +11,11 @@ import type { Timer } from '../../base/clock.ts';
 import { IntMap } from '../../base/int-map.ts';
 import { invariant } from '../../base/invariant.ts';
 import type { ConnectionLoad, CallPeerInfo } from '../call.ts';
-import type { HttpHandler } from '../http.ts';
-import { KeepalivePolicy } from '../keepalive.ts';
-import type { WireLimits } from '../limits.ts';
-import type { GrpcServer } from '../server-call.ts';
-import { createStalledReaderCheck, isBodyOverdue } from '../transfer-limits.ts';
+import type { HttpHandler } from '../http/http.ts';
+import { KeepalivePolicy } from '../server/keepalive.ts';
+import type { WireLimits } from '../server/limits.ts';
+import type { GrpcServer } from '../server/server-call.ts';
+import { createStalledReaderCheck, isBodyOverdue } from '../server/transfer-limits.ts';
 import {
   Http2ErrorCode,
   Http2Flag,
@@ -33,7 +33,7 @@ import {
   writeSettingsAck,
   writeWindowUpdate,
 } from './frames.ts';
-import { getHeaderTrace } from '../header-trace.ts';
+import { getHeaderTrace } from '../server/header-trace.ts';
 import { RequestHeadCache } from './head-cache.ts';
 import { HpackDecoder, type HpackEntry } from './hpack-decoder.ts';
 import { areValidTrailers, readGrpcTimeoutMs } from './request-head.ts';

@@ -1,5 +1,5 @@
 /** Caches parsed request headers: a client repeats a handful of header blocks. */
-import { isGrpcContentType, type GrpcServer } from '../server-call.ts';
+import { isGrpcContentType, type GrpcServer } from '../server/server-call.ts';
 import type { HpackEntry } from './hpack-decoder.ts';
 import { parseRequestHeaders, headersEqualExceptTimeout, type RequestHead } from './request-head.ts';
 

@@ -4,7 +4,7 @@
  */
 import { huffmanDecode } from './huffman.ts';
 import { hpackStaticTable } from './hpack-tables.ts';
-import type { HeaderTrace } from '../header-trace.ts';
+import type { HeaderTrace } from '../server/header-trace.ts';
 import { Http2ErrorCode, H2Error } from './frames.ts';
 
 /** The role of a field in a request. `HeaderFieldKind.bad` makes the request malformed. */

@@ -6,10 +6,10 @@ import {
   type HttpHeaders,
   type HttpRequest,
   type HttpResponse,
-} from '../http.ts';
+} from '../http/http.ts';
 import { Http2ErrorCode } from './frames.ts';
 import type { RequestHead } from './request-head.ts';
-import type { WireLimits } from '../limits.ts';
+import type { WireLimits } from '../server/limits.ts';
 import type { Clock } from '../../base/clock.ts';
 
 /** What an exchange needs from its `Http2Stream`. */

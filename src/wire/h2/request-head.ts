@@ -1,6 +1,6 @@
 /** Parses the header fields of a request by the rules of RFC 9113 §8. */
 import { parseGrpcTimeout } from '../grpc-headers.ts';
-import type { GrpcRequestHead } from '../server-call.ts';
+import type { GrpcRequestHead } from '../server/server-call.ts';
 import { HeaderFieldKind, type HpackEntry } from './hpack-decoder.ts';
 
 /** A parsed request head. Immutable, since all requests with the same header block share it. */

@@ -7,7 +7,7 @@
  * It also counts while the connection's window (the parameter `sendWindow`) is closed, since it then waits for that too.
  */
 import { invariant } from '../../base/invariant.ts';
-import type { WireLimits } from '../limits.ts';
+import type { WireLimits } from '../server/limits.ts';
 
 export interface BacklogStream {
   readonly sendWindow: number;

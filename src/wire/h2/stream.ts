@@ -14,7 +14,7 @@ import {
   type CallTransport,
   type GrpcRequestHead,
   type GrpcServer,
-} from '../server-call.ts';
+} from '../server/server-call.ts';
 import {
   Http2ErrorCode,
   Http2Flag,
@@ -27,9 +27,9 @@ import { type FrameWriter, inlineCopyBytesMax } from './frame-writer.ts';
 import { HttpExchange } from './http-exchange.ts';
 import type { RequestHead } from './request-head.ts';
 import type { BacklogStream, SendBacklog } from './send-backlog.ts';
-import type { HttpHandler } from '../http.ts';
-import type { WireLimits } from '../limits.ts';
-import { type IncomingBody, recordBodyProgress } from '../transfer-limits.ts';
+import type { HttpHandler } from '../http/http.ts';
+import type { WireLimits } from '../server/limits.ts';
+import { type IncomingBody, recordBodyProgress } from '../server/transfer-limits.ts';
 import type { ThrottledStream } from './upload-throttle.ts';
 
 const messagePrefixBytes = 5;

@@ -10,7 +10,7 @@
  *     1/4   the small windows of all streams together, through which short requests pass
  *     1/8   the oldest request that is not idle, which always proceeds, and data that was already on its way
  */
-import type { WireLimits } from '../limits.ts';
+import type { WireLimits } from '../server/limits.ts';
 
 /** An upload that has a window, but makes no progress for this long, does not hold up later ones, ms. */
 const idleMsMax = 500;

@@ -9,16 +9,16 @@ import { latin1ToBytes, bytesToLatin1, utf8Bytes, utf8Text } from '../../../src/
 import { RealClock } from '../../../src/host/real-clock.ts';
 import { GrpcHandlerTable, type StreamCall, type UnaryCall, type UnaryHandler } from '../../../src/wire/call.ts';
 import type { Channel } from '../../../src/wire/channel.ts';
-import type { ChannelOptions, ChannelTls } from '../../../src/wire/channel-options.ts';
-import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
-import { connectGrpcJs } from '../../../src/wire/grpc-js-channel.ts';
-import { type HttpHandler, type UpgradeHandler, readRequestBody } from '../../../src/wire/http.ts';
+import type { ChannelOptions, ChannelTls } from '../../../src/wire/client/channel-options.ts';
+import { connectHttp2 } from '../../../src/wire/client/http2-channel.ts';
+import { connectGrpcJs } from '../../../src/wire/client/grpc-js-channel.ts';
+import { type HttpHandler, type UpgradeHandler, readRequestBody } from '../../../src/wire/http/http.ts';
 import { InProcessChannel } from '../../../src/wire/in-process.ts';
-import { defaultWireLimits, type WireLimits } from '../../../src/wire/limits.ts';
-import { ClientListener, type ListenerTls } from '../../../src/wire/listener.ts';
-import type { ListenAddress } from '../../../src/wire/port.ts';
-import type { GrpcCallObserver } from '../../../src/wire/observer.ts';
-import { GrpcServer } from '../../../src/wire/server-call.ts';
+import { defaultWireLimits, type WireLimits } from '../../../src/wire/server/limits.ts';
+import { ClientListener, type ListenerTls } from '../../../src/wire/server/listener.ts';
+import type { ListenAddress } from '../../../src/wire/server/port.ts';
+import type { GrpcCallObserver } from '../../../src/wire/server/observer.ts';
+import { GrpcServer } from '../../../src/wire/server/server-call.ts';
 
 export const clock = new RealClock();
 

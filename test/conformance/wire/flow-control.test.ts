@@ -3,10 +3,10 @@
 import { describe, expect, it } from 'vitest';
 import { KV } from '../../../src/api/gen/methods.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import type { HttpHandler } from '../../../src/wire/http.ts';
-import { defaultWireLimits } from '../../../src/wire/limits.ts';
-import { Http2Binding } from '../../../src/wire/http2.ts';
-import { GrpcServer } from '../../../src/wire/server-call.ts';
+import type { HttpHandler } from '../../../src/wire/http/http.ts';
+import { defaultWireLimits } from '../../../src/wire/server/limits.ts';
+import { Http2Binding } from '../../../src/wire/server/http2.ts';
+import { GrpcServer } from '../../../src/wire/server/server-call.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { createHandlers, createHandlerLog } from './fixture.ts';
 import { headerBlock, FakeSocket, frame, grpcFields, message, preface, u32, type Frame } from './raw-http2.ts';

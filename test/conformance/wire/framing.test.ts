@@ -7,8 +7,8 @@ import { Client } from '../../../src/client/client.ts';
 import type { Status } from '../../../src/api/status.ts';
 import { utf8Bytes, utf8Text } from '../../../src/base/bytes.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { connectGrpcJs } from '../../../src/wire/grpc-js-channel.ts';
-import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
+import { connectGrpcJs } from '../../../src/wire/client/grpc-js-channel.ts';
+import { connectHttp2 } from '../../../src/wire/client/http2-channel.ts';
 import { channelOptions } from './fixture.ts';
 import { message } from './raw-http2.ts';
 

@@ -10,7 +10,7 @@ import { generate } from 'selfsigned';
 import { afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { KV, Watch } from '../../../src/api/gen/methods.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
-import { defaultWireLimits } from '../../../src/wire/limits.ts';
+import { defaultWireLimits } from '../../../src/wire/server/limits.ts';
 import { sleep, until } from '../../support/wait.mjs';
 import { connect, TestServer, type ServerOptions } from './fixture.ts';
 

@@ -1,8 +1,8 @@
 // Tests that the HTTP/1.1 server treats raw requests from scripts, old proxies and probes as Go's server does.
 import { connect, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
-import type { HttpHandler, HttpResponse } from '../../../src/wire/http.ts';
-import { defaultWireLimits } from '../../../src/wire/limits.ts';
+import type { HttpHandler, HttpResponse } from '../../../src/wire/http/http.ts';
+import { defaultWireLimits } from '../../../src/wire/server/limits.ts';
 import { sleep, until } from '../../support/wait.mjs';
 import { TestServer } from './fixture.ts';
 

@@ -2,9 +2,9 @@
 // RFC 9113.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { KV, Watch } from '../../../src/api/gen/methods.ts';
-import { defaultWireLimits, type WireLimits } from '../../../src/wire/limits.ts';
-import { Http2Binding } from '../../../src/wire/http2.ts';
-import { GrpcServer } from '../../../src/wire/server-call.ts';
+import { defaultWireLimits, type WireLimits } from '../../../src/wire/server/limits.ts';
+import { Http2Binding } from '../../../src/wire/server/http2.ts';
+import { GrpcServer } from '../../../src/wire/server/server-call.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { nextTurn } from '../../support/wait.mjs';
 import { createHandlers, createHandlerLog, type HandlerLog } from './fixture.ts';

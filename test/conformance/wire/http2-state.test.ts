@@ -1,9 +1,9 @@
 // Tests the state that our HTTP/2 server keeps between frames: the HPACK table and the peer's initial window size.
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { KV } from '../../../src/api/gen/methods.ts';
-import { defaultWireLimits } from '../../../src/wire/limits.ts';
-import { Http2Binding } from '../../../src/wire/http2.ts';
-import { GrpcServer } from '../../../src/wire/server-call.ts';
+import { defaultWireLimits } from '../../../src/wire/server/limits.ts';
+import { Http2Binding } from '../../../src/wire/server/http2.ts';
+import { GrpcServer } from '../../../src/wire/server/server-call.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { nextTurn } from '../../support/wait.mjs';
 import { createHandlers, createHandlerLog } from './fixture.ts';

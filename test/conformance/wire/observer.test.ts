@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { KV, Watch } from '../../../src/api/gen/methods.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { InProcessChannel } from '../../../src/wire/in-process.ts';
-import type { GrpcCallObserver } from '../../../src/wire/observer.ts';
+import type { GrpcCallObserver } from '../../../src/wire/server/observer.ts';
 import { until } from '../../support/wait.mjs';
 import { clock, connect, createHandlers, createHandlerLog, TestServer } from './fixture.ts';
 
@@ -63,7 +63,7 @@ describe.each(['http2', 'in-process'] as const)('call observer on the %s channel
 
 describe('start-up', () => {
   it('the http2 channel imports neither grpc-js, zlib nor server code', () => {
-    const file = fileURLToPath(new URL('../../../src/wire/http2-channel.ts', import.meta.url));
+    const file = fileURLToPath(new URL('../../../src/wire/client/http2-channel.ts', import.meta.url));
     const build =
       "import { build } from 'esbuild'; const r = await build({ entryPoints: [process.argv[1]], bundle: true, write: false, metafile: true, platform: 'node', format: 'esm', packages: 'external' }); console.log(Object.values(r.metafile.outputs)[0].imports.map((i) => i.path).concat(Object.keys(r.metafile.inputs)).join(' '));";
     const out = execFileSync(process.execPath, ['--input-type=module', '-e', build, file], { encoding: 'utf8' });

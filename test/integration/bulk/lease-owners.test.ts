@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
 import { NetworkClusterAccess } from '../../../src/console/network-access.ts';
-import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
+import { connectHttp2 } from '../../../src/wire/client/http2-channel.ts';
 import { CliFixture } from '../../support/command-line.ts';
 import { atTestEnd } from '../../support/teardown.ts';
 import { type ConsoleTestClient, openConsole } from '../console/console-client.ts';

@@ -17,7 +17,7 @@ import { unreachableEndpoint } from '../../support/unreachable-endpoint.ts';
 import { until } from '../../support/wait.mjs';
 import { ScriptedMember } from '../commands/scripted-member.ts';
 import { type ConsoleTestClient, openConsole, request } from '../console/console-client.ts';
-import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
+import { connectHttp2 } from '../../../src/wire/client/http2-channel.ts';
 
 let cli: CliFixture;
 let web: ConsoleTestClient;

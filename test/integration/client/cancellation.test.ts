@@ -9,8 +9,8 @@ import { Mutex } from '../../../src/client/concurrency/mutex.ts';
 import { Session } from '../../../src/client/concurrency/session.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { type EmbeddedMember, startMember } from '../../../src/server/embed.ts';
-import { connectGrpcJs } from '../../../src/wire/grpc-js-channel.ts';
-import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
+import { connectGrpcJs } from '../../../src/wire/client/grpc-js-channel.ts';
+import { connectHttp2 } from '../../../src/wire/client/http2-channel.ts';
 import { until } from '../../support/wait.mjs';
 
 let member: EmbeddedMember;

@@ -5,9 +5,9 @@ import type { MessageInit } from '../../../src/api/proto-io.ts';
 import { Code, type Status } from '../../../src/api/status.ts';
 import { RealClock } from '../../../src/host/real-clock.ts';
 import { GrpcHandlerTable, type StreamCall } from '../../../src/wire/call.ts';
-import { defaultWireLimits } from '../../../src/wire/limits.ts';
-import { ClientListener, type ClientListenerOptions } from '../../../src/wire/listener.ts';
-import { GrpcServer } from '../../../src/wire/server-call.ts';
+import { defaultWireLimits } from '../../../src/wire/server/limits.ts';
+import { ClientListener, type ClientListenerOptions } from '../../../src/wire/server/listener.ts';
+import { GrpcServer } from '../../../src/wire/server/server-call.ts';
 
 const methods = [KV, Watch, Lease, Cluster, Maintenance, Auth, Backup, History].flatMap(
   (service) => Object.values(service) as MethodDef[],

@@ -6,7 +6,7 @@ import { silentLog } from '../../../src/base/log.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
 import { RealClock } from '../../../src/host/real-clock.ts';
 import { type EmbeddedMember, startMember, type StartMemberOptions } from '../../../src/server/embed.ts';
-import type { HttpHeaders, HttpRequest, HttpResponse } from '../../../src/wire/http.ts';
+import type { HttpHeaders, HttpRequest, HttpResponse } from '../../../src/wire/http/http.ts';
 
 export interface Reply {
   readonly status: number;

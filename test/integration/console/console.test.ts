@@ -3,7 +3,7 @@ import { Duplex } from 'node:stream';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { errors, RpcError } from '../../../src/api/status.ts';
 import type { Client } from '../../../src/client/client.ts';
-import type { HttpRequest } from '../../../src/wire/http.ts';
+import type { HttpRequest } from '../../../src/wire/http/http.ts';
 import { request, openConsole, type ConsoleTestClient } from './console-client.ts';
 
 let consoleClient: ConsoleTestClient;

@@ -15,7 +15,7 @@ import { handleListUsers, resolveUserPermissions } from '../../../src/console/me
 import { NetworkClusterAccess } from '../../../src/console/network-access.ts';
 import { readRangeWithStaleFallback } from '../../../src/console/reads.ts';
 import { RealClock } from '../../../src/host/real-clock.ts';
-import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
+import { connectHttp2 } from '../../../src/wire/client/http2-channel.ts';
 import { withReason } from '../../support/error-reason.ts';
 
 it('permission checks and reads fall back instead of hanging when there is no leader', async () => {

@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net';
 import { beforeAll, expect, it, onTestFinished } from 'vitest';
 import { KV } from '../../../src/api/gen/methods.ts';
 import { createCa, issueCertificate } from '../../../src/ops/certificates/issue.ts';
-import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
+import { connectHttp2 } from '../../../src/wire/client/http2-channel.ts';
 import { scratch } from '../../support/member.ts';
 
 const temp = scratch();

@@ -13,7 +13,7 @@ import { handleClusterState as stateOf } from '../../../src/console/methods/clus
 import type { ConsoleRequest } from '../../../src/console/methods/request.ts';
 import { NetworkClusterAccess } from '../../../src/console/network-access.ts';
 import { RealClock } from '../../../src/host/real-clock.ts';
-import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
+import { connectHttp2 } from '../../../src/wire/client/http2-channel.ts';
 import { type ClusterOptions, type ServerKind, ProcessCluster } from '../../support/cluster.ts';
 import { freePorts, program, referenceProgram, run, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';

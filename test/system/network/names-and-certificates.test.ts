@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import { probeHttp } from '../../../src/client/health/endpoint-probe.ts';
 import { clusterHealth, connect } from '../../../src/client/index.ts';
 import { parseEndpoint } from '../../../src/client/options.ts';
-import { httpGetText } from '../../../src/wire/fetch-text.ts';
+import { httpGetText } from '../../../src/wire/client/fetch-text.ts';
 import { TestCA } from '../../support/certificates.ts';
 import { exitsWith, jsonErrors, parseFailure } from '../../support/error-reason.ts';
 import {

@@ -2,8 +2,8 @@
 import { afterEach, expect, it, vi } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
 import { EtcdError } from '../../../src/client/errors.ts';
-import { connectGrpcJs } from '../../../src/wire/grpc-js-channel.ts';
-import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
+import { connectGrpcJs } from '../../../src/wire/client/grpc-js-channel.ts';
+import { connectHttp2 } from '../../../src/wire/client/http2-channel.ts';
 import { freePorts, MemberProcess, startSingleMember, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 

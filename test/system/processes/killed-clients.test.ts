@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { Election, Lock } from '../../../src/api/gen/methods.ts';
 import { Client } from '../../../src/client/client.ts';
-import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
+import { connectHttp2 } from '../../../src/wire/client/http2-channel.ts';
 import { TestCA } from '../../support/certificates.ts';
 import { freePorts, startSingleMember, scratch } from '../../support/member.ts';
 import { type ProxyProcess, startProxy } from '../../support/proxy.ts';

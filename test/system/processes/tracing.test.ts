@@ -12,10 +12,10 @@ import { silentLog } from '../../../src/base/log.ts';
 import { RealClock } from '../../../src/host/real-clock.ts';
 import { GrpcHandlerTable } from '../../../src/wire/call.ts';
 import type { Channel } from '../../../src/wire/channel.ts';
-import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
-import { defaultWireLimits } from '../../../src/wire/limits.ts';
-import { ClientListener } from '../../../src/wire/listener.ts';
-import { GrpcServer } from '../../../src/wire/server-call.ts';
+import { connectHttp2 } from '../../../src/wire/client/http2-channel.ts';
+import { defaultWireLimits } from '../../../src/wire/server/limits.ts';
+import { ClientListener } from '../../../src/wire/server/listener.ts';
+import { GrpcServer } from '../../../src/wire/server/server-call.ts';
 import { type MemberProcess, startSingleMember } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 

@@ -8,7 +8,7 @@ import { Auth, KV } from '../../../src/api/gen/methods.ts';
 import { Code, RpcError } from '../../../src/api/status.ts';
 import { rpc } from '../../../src/client/index.ts';
 import type { Channel } from '../../../src/wire/channel.ts';
-import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
+import { connectHttp2 } from '../../../src/wire/client/http2-channel.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
 import { httpGet } from '../../support/member.ts';
 import { sleep } from '../../support/wait.mjs';

@@ -9,7 +9,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, rpc, type Client } from '../../../src/client/index.ts';
 import { Auth, KV, methods } from '../../../src/api/gen/methods.ts';
 import { RpcError } from '../../../src/api/status.ts';
-import { connectGrpcJs } from '../../../src/wire/grpc-js-channel.ts';
+import { connectGrpcJs } from '../../../src/wire/client/grpc-js-channel.ts';
 import type { Channel } from '../../../src/wire/channel.ts';
 import { isExecutable, freePorts, httpGet, MemberProcess, program, run, scratch } from '../../support/member.ts';
 import { frame, preface } from '../../conformance/wire/raw-http2.ts';

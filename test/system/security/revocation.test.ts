@@ -8,7 +8,7 @@ import type { WatchResponse } from '../../../src/api/gen/etcdserverpb.ts';
 import type { MethodDef } from '../../../src/api/gen/methods.ts';
 import type { LeaderResponse } from '../../../src/api/gen/v3electionpb.ts';
 import { type Client, connect, rpc } from '../../../src/client/index.ts';
-import { connectHttp2 } from '../../../src/wire/http2-channel.ts';
+import { connectHttp2 } from '../../../src/wire/client/http2-channel.ts';
 import { type CertKeyPair, TestCA } from '../../support/certificates.ts';
 import { freePorts, scratch, startSingleMember } from '../../support/member.ts';
 import { startProxy } from '../../support/proxy.ts';

@@ -4,7 +4,7 @@ import { Code, errors, RpcError } from '../../../src/api/status.ts';
 import { EndpointBalancer, type BalancerEndpoint } from '../../../src/client/balancer.ts';
 import type { BalancerPolicy } from '../../../src/client/options.ts';
 import type { Channel } from '../../../src/wire/channel.ts';
-import type { ChannelOptions } from '../../../src/wire/channel-options.ts';
+import type { ChannelOptions } from '../../../src/wire/client/channel-options.ts';
 import { typeError } from './type-error.ts';
 
 class Endpoint {

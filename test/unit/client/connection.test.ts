@@ -10,7 +10,7 @@ import { EtcdError } from '../../../src/client/errors.ts';
 import { MemberProbe } from '../../../src/client/hang-detection.ts';
 import type { ClientOptions } from '../../../src/client/options.ts';
 import type { CallOptions, Channel } from '../../../src/wire/channel.ts';
-import { channelClosedStatus, type ChannelOptions } from '../../../src/wire/channel-options.ts';
+import { channelClosedStatus, type ChannelOptions } from '../../../src/wire/client/channel-options.ts';
 import { hasNoListenerLimit } from '../../support/listeners.ts';
 import { sleepOrCancel } from '../../../src/client/timers.ts';
 import { typeError } from './type-error.ts';

@@ -7,7 +7,7 @@ import { Code, errors, RpcError } from '../../../src/api/status.ts';
 import { EtcdError, WatchCanceledError } from '../../../src/client/errors.ts';
 import { WatchClient } from '../../../src/client/watch.ts';
 import type { Watcher } from '../../../src/client/watcher.ts';
-import { channelClosedStatus } from '../../../src/wire/channel-options.ts';
+import { channelClosedStatus } from '../../../src/wire/client/channel-options.ts';
 import { hasNoListenerLimit } from '../../support/listeners.ts';
 import { ScriptedLayer } from './scripted-layer.ts';
 import { withReason } from '../../support/error-reason.ts';

@@ -1,8 +1,8 @@
 // Tests gRPC's building blocks: message framing, deadlines, keepalive and text encodings.
 import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { splitTcpAddress } from '../../../src/wire/channel-options.ts';
-import { DeadlineWheel, type DeadlineEntry } from '../../../src/wire/deadline-wheel.ts';
+import { splitTcpAddress } from '../../../src/wire/client/channel-options.ts';
+import { DeadlineWheel, type DeadlineEntry } from '../../../src/wire/server/deadline-wheel.ts';
 import {
   decodeGrpcMessageHeader,
   encodeGrpcMessageHeader,
@@ -11,11 +11,11 @@ import {
   parseGrpcStatus,
 } from '../../../src/wire/grpc-headers.ts';
 import { TokenBucket } from '../../../src/wire/h2/frames.ts';
-import { readRequestBody, type HttpRequest } from '../../../src/wire/http.ts';
-import { KeepalivePolicy, keepaliveCheckIntervalMs } from '../../../src/wire/keepalive.ts';
-import { defaultWireLimits } from '../../../src/wire/limits.ts';
+import { readRequestBody, type HttpRequest } from '../../../src/wire/http/http.ts';
+import { KeepalivePolicy, keepaliveCheckIntervalMs } from '../../../src/wire/server/keepalive.ts';
+import { defaultWireLimits } from '../../../src/wire/server/limits.ts';
 import { GrpcMessageReader } from '../../../src/wire/message-reader.ts';
-import { BinaryMetadataError, decodeBinaryMetadata, parseRequestMetadata } from '../../../src/wire/metadata.ts';
+import { BinaryMetadataError, decodeBinaryMetadata, parseRequestMetadata } from '../../../src/wire/server/metadata.ts';
 import { message } from '../../conformance/wire/raw-http2.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 

@@ -4,7 +4,7 @@
  */
 import { rootCertificates } from 'node:tls';
 import { loadSystemCAs } from '../../../host/platform/system-cas.ts';
-import { bypassesProxy } from '../../../wire/no-proxy.ts';
+import { bypassesProxy } from '../../../wire/client/no-proxy.ts';
 import { BackupError } from '../../backup-error.ts';
 import type { AwsEnvironment } from './s3-profile.ts';
 import { parseWebUrl } from '../../../base/text/web-url.ts';

@@ -1,7 +1,7 @@
 /** Creates the options of the connection from the global flags. */
 import type { ClientOptions } from '../../../client/options.ts';
-import type { ChannelTls, TlsMaterial } from '../../../wire/channel-options.ts';
-import { loadTlsFromFiles } from '../../../wire/tls-from-files.ts';
+import type { ChannelTls, TlsMaterial } from '../../../wire/client/channel-options.ts';
+import { loadTlsFromFiles } from '../../../wire/client/tls-from-files.ts';
 import { badArgsError, CommandError, ExitCode } from '../../process/exit.ts';
 import type { ParsedFlags } from '../flags/flags.ts';
 import type { PasswordSource } from './password-cache.ts';
@@ -10,7 +10,7 @@ import { OperationError } from '../../../base/operation-error.ts';
 import { describeCommentedCa, readPemBlocks } from '../../../base/pem.ts';
 import { writeStderr } from '../../process/output.ts';
 import { DenialReportingChannel, type DenialSlot } from '../errors/denial.ts';
-import { connectHttp2 } from '../../../wire/http2-channel.ts';
+import { connectHttp2 } from '../../../wire/client/http2-channel.ts';
 
 /** Size limits of a request and a response, in bytes. */
 const requestBytesMax = 2 * 1024 * 1024;

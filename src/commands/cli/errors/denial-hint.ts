@@ -11,7 +11,7 @@ import { userFromTokenOrCert } from '../../../console/certified-user.ts';
 import { UserPermissions } from '../../../server/auth/permissions.ts';
 import { checkRequestPermissions } from '../../../server/auth/request-check.ts';
 import { findAuthRule } from '../../../server/auth/rpc-auth-rules.ts';
-import { connectHttp2 } from '../../../wire/http2-channel.ts';
+import { connectHttp2 } from '../../../wire/client/http2-channel.ts';
 import type { Denial } from './denial.ts';
 import { type CommandPath, findTrait } from '../spec.ts';
 

@@ -4,9 +4,9 @@ import { type MethodDef, Watch } from '../../../api/gen/methods.ts';
 import type { MessageInit } from '../../../api/proto-io.ts';
 import type { Status } from '../../../api/status.ts';
 import { etcdErrorName, parseWatchCancelReason } from '../../../client/errors.ts';
-import type { ChannelOptions, ChannelTarget } from '../../../wire/channel-options.ts';
+import type { ChannelOptions, ChannelTarget } from '../../../wire/client/channel-options.ts';
 import type { CallOptions, Channel, ClientStream } from '../../../wire/channel.ts';
-import { connectHttp2 } from '../../../wire/http2-channel.ts';
+import { connectHttp2 } from '../../../wire/client/http2-channel.ts';
 
 export interface Denial {
   readonly method: MethodDef;

@@ -6,7 +6,7 @@
 import { MessageCodec } from '../../../api/gen/raftpb.ts';
 import type { Disk, DiskError, DiskFile, DiskThread } from '../../../base/disk.ts';
 import { type Message, MessageType } from '../../../raft/types.ts';
-import type { HttpRequest } from '../../../wire/http.ts';
+import type { HttpRequest } from '../../../wire/http/http.ts';
 
 /** Maximum size of the raft message that precedes the database, in bytes. It contains only the membership. */
 const envelopeBytesMax = 64 * 1024 * 1024;

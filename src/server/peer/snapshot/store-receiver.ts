@@ -5,7 +5,7 @@ import { type Message, MessageType } from '../../../raft/types.ts';
 import { parseSegmentName } from '../../../store/revlog/format.ts';
 import { isIndexFileName } from '../../../store/revlog/checkpoint/index-files.ts';
 import { SegmentRecordVerifier } from '../../../store/revlog/recovery/record-verifier.ts';
-import type { HttpRequest } from '../../../wire/http.ts';
+import type { HttpRequest } from '../../../wire/http/http.ts';
 import { HttpBodySplitter } from './body-splitter.ts';
 import { createFileChecksum } from './file-checksum.ts';
 import type { IncomingStoreFile } from './incoming-file.ts';

@@ -6,7 +6,7 @@ import type { Timer } from '../../../base/clock.ts';
 import { formatDuration } from '../../../base/duration.ts';
 import { humanBytes } from '../../../base/text/human-bytes.ts';
 import type { MemberId, Message } from '../../../raft/types.ts';
-import type { HttpRequest, HttpResponse } from '../../../wire/http.ts';
+import type { HttpRequest, HttpResponse } from '../../../wire/http/http.ts';
 import type { MemberFacade } from '../../consensus/facade.ts';
 import type { PeerMetrics } from '../peer-metrics.ts';
 import { storeAcceptedLine } from './store-transfer-format.ts';

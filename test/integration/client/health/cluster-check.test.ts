@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { expect, it } from 'vitest';
 import { checkCluster } from '../../../../src/client/health/cluster-check.ts';
-import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
+import { connectHttp2 } from '../../../../src/wire/client/http2-channel.ts';
 
 async function mute(sockets: Socket[]): Promise<{ readonly server: Server; readonly url: string }> {
   const server = createServer((socket) => void sockets.push(socket.on('error', () => undefined))).listen(

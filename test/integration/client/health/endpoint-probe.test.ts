@@ -13,7 +13,7 @@ import {
   type EndpointProbe,
   probeEndpoint,
 } from '../../../../src/client/health/endpoint-probe.ts';
-import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
+import { connectHttp2 } from '../../../../src/wire/client/http2-channel.ts';
 import { TestCA, type CertKeyPair } from '../../../support/certificates.ts';
 import { scratch } from '../../../support/member.ts';
 import { unreachableEndpoint } from '../../../support/unreachable-endpoint.ts';

@@ -4,7 +4,7 @@ import { Cluster, Maintenance } from '../../../../src/api/gen/methods.ts';
 import { errors, RpcError } from '../../../../src/api/status.ts';
 import { refetchMembersIfPartitioned, fetchMemberList } from '../../../../src/client/health/member-list.ts';
 import { checkCluster } from '../../../../src/client/health/cluster-check.ts';
-import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
+import { connectHttp2 } from '../../../../src/wire/client/http2-channel.ts';
 import { ScriptedMember } from '../../commands/scripted-member.ts';
 import { mentioning } from '../../../support/error-reason.ts';
 

@@ -9,7 +9,7 @@ import { Cluster, Lease, Maintenance } from '../../../../src/api/gen/methods.ts'
 import { errors, RpcError } from '../../../../src/api/status.ts';
 import { Client } from '../../../../src/client/client.ts';
 import { type ClusterLoad, ClusterLoadSampler } from '../../../../src/ops/top/load-sampler.ts';
-import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
+import { connectHttp2 } from '../../../../src/wire/client/http2-channel.ts';
 import { CliFixture } from '../../../support/command-line.ts';
 import { stubModule } from '../../../support/stub-module.ts';
 import { unreachableEndpoint } from '../../../support/unreachable-endpoint.ts';

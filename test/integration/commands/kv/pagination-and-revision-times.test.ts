@@ -9,7 +9,7 @@ import { errors } from '../../../../src/api/status.ts';
 import { Client } from '../../../../src/client/client.ts';
 import { canPaginateRange, readRangeInParts } from '../../../../src/commands/kv/range-parts.ts';
 import { drainStdout } from '../../../../src/commands/process/output.ts';
-import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
+import { connectHttp2 } from '../../../../src/wire/client/http2-channel.ts';
 import { runCli, CliFixture, type CliResult, type RunningCli } from '../../../support/command-line.ts';
 import { ScriptedMember } from '../scripted-member.ts';
 import { exitsWith, parseFailure, jsonErrors } from '../../../support/error-reason.ts';

@@ -10,7 +10,7 @@ import { startGateway } from '../../../../src/commands/proxy/gateway-start.ts';
 import { startGrpcProxy } from '../../../../src/commands/proxy/grpc-proxy-start.ts';
 import * as hostLog from '../../../../src/host/log/log.ts';
 import * as hostProcess from '../../../../src/host/process.ts';
-import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
+import { connectHttp2 } from '../../../../src/wire/client/http2-channel.ts';
 import { TestCA } from '../../../support/certificates.ts';
 import { CliFixture } from '../../../support/command-line.ts';
 import { freePorts, httpGet, scratch } from '../../../support/member.ts';

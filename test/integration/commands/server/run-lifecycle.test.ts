@@ -22,7 +22,7 @@ import { BootstrapError } from '../../../../src/server/bootstrap/bootstrap.ts';
 import { UnusableDataError } from '../../../../src/server/bootstrap/data-dir.ts';
 import type { RunningServer, ServerOptions } from '../../../../src/server/server-types.ts';
 import * as server from '../../../../src/server/server.ts';
-import * as headerTrace from '../../../../src/wire/header-trace.ts';
+import * as headerTrace from '../../../../src/wire/server/header-trace.ts';
 import { stubModule } from '../../../support/stub-module.ts';
 import { scratch } from '../../../support/member.ts';
 import { unreachableEndpoint } from '../../../support/unreachable-endpoint.ts';

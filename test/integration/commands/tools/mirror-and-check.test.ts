@@ -8,7 +8,7 @@ import { FailoverConnection } from '../../../../src/client/connection.ts';
 import { formatPerfVerdicts } from '../../../../src/commands/tools/check.ts';
 import { processClock } from '../../../../src/host/process-clock.ts';
 import { runWriteLoad } from '../../../../src/ops/write-load.ts';
-import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
+import { connectHttp2 } from '../../../../src/wire/client/http2-channel.ts';
 import { CliFixture, type RunningCli } from '../../../support/command-line.ts';
 import { exitsWith } from '../../../support/error-reason.ts';
 import { unreachableEndpoint } from '../../../support/unreachable-endpoint.ts';

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { copyFileSync, writeFileSync } from 'node:fs';
 import { connect as connectTls } from 'node:tls';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
+import { connectHttp2 } from '../../../../src/wire/client/http2-channel.ts';
 import { serveConsole, type ServeConsoleOptions } from '../../../../src/commands/ui/serve.ts';
 import { TestCA, type CertKeyPair } from '../../../support/certificates.ts';
 import { CliFixture, type RunningCli } from '../../../support/command-line.ts';

@@ -11,10 +11,10 @@ import { diagnoseCluster } from '../../../../src/ops/doctor/diagnose.ts';
 import { collectFacts } from '../../../../src/ops/doctor/collect-facts.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
-import { defaultWireLimits } from '../../../../src/wire/limits.ts';
-import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
-import { ClientListener } from '../../../../src/wire/listener.ts';
-import { GrpcServer } from '../../../../src/wire/server-call.ts';
+import { defaultWireLimits } from '../../../../src/wire/server/limits.ts';
+import { connectHttp2 } from '../../../../src/wire/client/http2-channel.ts';
+import { ClientListener } from '../../../../src/wire/server/listener.ts';
+import { GrpcServer } from '../../../../src/wire/server/server-call.ts';
 import { FakeCluster } from '../../../support/fake-member.ts';
 import { processClock } from '../../../../src/host/process-clock.ts';
 

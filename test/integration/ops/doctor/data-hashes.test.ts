@@ -8,10 +8,10 @@ import { RealClock } from '../../../../src/host/real-clock.ts';
 import { collectFacts } from '../../../../src/ops/doctor/collect-facts.ts';
 import { diagnoseCluster, type DoctorReport } from '../../../../src/ops/doctor/diagnose.ts';
 import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
-import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
-import { defaultWireLimits } from '../../../../src/wire/limits.ts';
-import { ClientListener } from '../../../../src/wire/listener.ts';
-import { GrpcServer } from '../../../../src/wire/server-call.ts';
+import { connectHttp2 } from '../../../../src/wire/client/http2-channel.ts';
+import { defaultWireLimits } from '../../../../src/wire/server/limits.ts';
+import { ClientListener } from '../../../../src/wire/server/listener.ts';
+import { GrpcServer } from '../../../../src/wire/server/server-call.ts';
 import { mentioning } from '../../../support/error-reason.ts';
 
 type HashReply = Status | { readonly hash: number; readonly compactRevision?: number };

@@ -8,7 +8,7 @@ import { type EndpointProbe, probeEndpoint } from '../../../../src/client/health
 import type { DoctorFacts } from '../../../../src/ops/doctor/facts.ts';
 import { diagnoseCluster } from '../../../../src/ops/doctor/diagnose.ts';
 import { collectFacts } from '../../../../src/ops/doctor/collect-facts.ts';
-import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
+import { connectHttp2 } from '../../../../src/wire/client/http2-channel.ts';
 import { FakeCluster } from '../../../support/fake-member.ts';
 import { processClock } from '../../../../src/host/process-clock.ts';
 

@@ -7,9 +7,9 @@ import { SeededRandom } from '../../../support/seeded-random.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { startTracing } from '../../../../src/server/observe/tracing.ts';
 import { GrpcHandlerTable } from '../../../../src/wire/call.ts';
-import { defaultWireLimits } from '../../../../src/wire/limits.ts';
-import { ClientListener } from '../../../../src/wire/listener.ts';
-import { GrpcServer } from '../../../../src/wire/server-call.ts';
+import { defaultWireLimits } from '../../../../src/wire/server/limits.ts';
+import { ClientListener } from '../../../../src/wire/server/listener.ts';
+import { GrpcServer } from '../../../../src/wire/server/server-call.ts';
 
 it('startTracing exports a sampled call with the configured service name and instance ID', async () => {
   const got: unknown[] = [];

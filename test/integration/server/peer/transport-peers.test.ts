@@ -12,7 +12,7 @@ import { MessageType } from '../../../../src/raft/types.ts';
 import { PeerMetrics } from '../../../../src/server/peer/peer-metrics.ts';
 import { HttpTransport } from '../../../../src/server/peer/transport.ts';
 import type { BackendView } from '../../../../src/store/backend.ts';
-import type { HttpResponse } from '../../../../src/wire/http.ts';
+import type { HttpResponse } from '../../../../src/wire/http/http.ts';
 import { unreachableEndpoint } from '../../../support/unreachable-endpoint.ts';
 import { until } from '../../../support/wait.mjs';
 

@@ -11,7 +11,7 @@ import { type Message, MessageType } from '../../../../src/raft/types.ts';
 import { createPeerStreamDecoder } from '../../../../src/server/peer/framing.ts';
 import { PeerMetrics } from '../../../../src/server/peer/peer-metrics.ts';
 import { HttpTransport } from '../../../../src/server/peer/transport.ts';
-import type { HttpResponse } from '../../../../src/wire/http.ts';
+import type { HttpResponse } from '../../../../src/wire/http/http.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { until } from '../../../support/wait.mjs';
 

@@ -5,7 +5,7 @@ import { noConnectionStatus, type Status } from '../../../../src/api/status.ts';
 import type { Client } from '../../../../src/client/client.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import type { GrpcProxyOptions } from '../../../../src/server/proxy/grpc-proxy.ts';
-import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
+import { connectHttp2 } from '../../../../src/wire/client/http2-channel.ts';
 import { Relay } from '../../../support/net/relay.ts';
 import { sleep, until } from '../../../support/wait.mjs';
 import { recordingLog } from '../../../unit/server/bootstrap/harness.ts';

@@ -11,7 +11,7 @@ import type { EmbeddedMember } from '../../../../src/server/embed.ts';
 import { freePorts } from '../../../support/member.ts';
 import type { Clock } from '../../../../src/base/clock.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
-import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
+import { connectHttp2 } from '../../../../src/wire/client/http2-channel.ts';
 import { recordingLog } from '../../../unit/server/bootstrap/harness.ts';
 import { until } from '../../../support/wait.mjs';
 import { startProxyFor, startMember, type ProxyUnderTest } from './support.ts';

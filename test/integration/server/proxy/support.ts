@@ -6,10 +6,10 @@ import { silentLog } from '../../../../src/base/log.ts';
 import { processMetricReaders } from '../../../../src/host/process-metrics.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { GrpcProxy, type GrpcProxyOptions } from '../../../../src/server/proxy/grpc-proxy.ts';
-import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
-import { defaultWireLimits } from '../../../../src/wire/limits.ts';
-import { ClientListener } from '../../../../src/wire/listener.ts';
-import { GrpcServer } from '../../../../src/wire/server-call.ts';
+import { connectHttp2 } from '../../../../src/wire/client/http2-channel.ts';
+import { defaultWireLimits } from '../../../../src/wire/server/limits.ts';
+import { ClientListener } from '../../../../src/wire/server/listener.ts';
+import { GrpcServer } from '../../../../src/wire/server/server-call.ts';
 
 export interface ProxyUnderTest {
   readonly member: EmbeddedMember;

@@ -14,7 +14,7 @@ import {
   wireLimitsFromConfig,
 } from '../../../../src/server/start/listeners.ts';
 import type { CleanupStack } from '../../../../src/server/start/cleanup-stack.ts';
-import { defaultWireLimits } from '../../../../src/wire/limits.ts';
+import { defaultWireLimits } from '../../../../src/wire/server/limits.ts';
 import { until } from '../../../support/wait.mjs';
 import { configFromArgs as parsedConfig } from '../../../unit/server/bootstrap/harness.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';

@@ -5,7 +5,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { methods } from '../../../../src/api/gen/methods.ts';
-import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
+import { connectHttp2 } from '../../../../src/wire/client/http2-channel.ts';
 import { TestCA } from '../../../support/certificates.ts';
 import { freePorts, referenceProgram, scratch, startSingleMember } from '../../../support/member.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';

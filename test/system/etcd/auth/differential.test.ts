@@ -4,7 +4,7 @@
 // @module-tag long
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../../support/seeded-random.ts';
-import { connectGrpcJs } from '../../../../src/wire/grpc-js-channel.ts';
+import { connectGrpcJs } from '../../../../src/wire/client/grpc-js-channel.ts';
 import type { Channel } from '../../../../src/wire/channel.ts';
 import { startSingleMember, referenceProgram, type MemberProcess } from '../../../support/member.ts';
 import { StepGenerator, ServerUnderTest, type Step } from './steps.ts';

@@ -8,7 +8,7 @@ import { afterAll, describe, expect, it } from 'vitest';
 import { Auth, KV } from '../../../../src/api/gen/methods.ts';
 import type { RpcError } from '../../../../src/api/status.ts';
 import { connect } from '../../../../src/client/index.ts';
-import { connectGrpcJs } from '../../../../src/wire/grpc-js-channel.ts';
+import { connectGrpcJs } from '../../../../src/wire/client/grpc-js-channel.ts';
 import type { Channel } from '../../../../src/wire/channel.ts';
 import { ProcessCluster } from '../../../support/cluster.ts';
 import { startSingleMember, referenceProgram, scratch } from '../../../support/member.ts';

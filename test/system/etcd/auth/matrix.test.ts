@@ -6,7 +6,7 @@ import { errors, RpcError, type Status } from '../../../../src/api/status.ts';
 import { findAuthRule } from '../../../../src/server/auth/rpc-auth-rules.ts';
 import { messageToJson } from '../../../../src/server/http/proto-json.ts';
 import type { Channel } from '../../../../src/wire/channel.ts';
-import { connectGrpcJs } from '../../../../src/wire/grpc-js-channel.ts';
+import { connectGrpcJs } from '../../../../src/wire/client/grpc-js-channel.ts';
 import { startSingleMember, referenceProgram, type MemberProcess } from '../../../support/member.ts';
 import { methodOf } from './steps.ts';
 

@@ -2,7 +2,7 @@
 // bench -- catch-up` measures this with large stores, and compares with etcd.
 import { afterEach, describe, expect, it } from 'vitest';
 import { connect, rpc, type Client } from '../../../../src/client/index.ts';
-import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
+import { connectHttp2 } from '../../../../src/wire/client/http2-channel.ts';
 import { ProcessCluster } from '../../../support/cluster.ts';
 import { type MemberProcess } from '../../../support/member.ts';
 import { sleep, until } from '../../../support/wait.mjs';

@@ -17,8 +17,8 @@ import { buildServerConfig } from '../../../../src/server/config/build-config.ts
 import type { ServerConfig } from '../../../../src/server/config/config.ts';
 import { readServerOptions } from '../../../../src/server/config/options.ts';
 import { startServer } from '../../../../src/server/server.ts';
-import { connectHttp2 } from '../../../../src/wire/http2-channel.ts';
-import { loadTlsFromFiles } from '../../../../src/wire/tls-from-files.ts';
+import { connectHttp2 } from '../../../../src/wire/client/http2-channel.ts';
+import { loadTlsFromFiles } from '../../../../src/wire/client/tls-from-files.ts';
 import { freePorts } from '../../../support/member.ts';
 import { PeerNet } from '../../../support/peer-net.ts';
 import { sleep } from '../../../support/wait.mjs';

@@ -7,8 +7,8 @@ import { errors } from '../../../../src/api/status.ts';
 import { JsonGateway } from '../../../../src/server/http/gateway.ts';
 import { upgradeGatewayWebSocket } from '../../../../src/server/http/gateway-websocket.ts';
 import { GrpcHandlerTable, type StreamCall, type UnaryCall } from '../../../../src/wire/call.ts';
-import type { HttpResponse } from '../../../../src/wire/http.ts';
-import { acceptWebSocket } from '../../../../src/wire/websocket.ts';
+import type { HttpResponse } from '../../../../src/wire/http/http.ts';
+import { acceptWebSocket } from '../../../../src/wire/http/websocket.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { FakeRequest } from './support.ts';
 

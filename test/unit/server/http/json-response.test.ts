@@ -3,7 +3,7 @@
 import { describe, expect, it } from 'vitest';
 import { RangeResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import { CooperativeScheduler } from '../../../../src/base/slicing/cooperative-scheduler.ts';
-import type { HttpResponse } from '../../../../src/wire/http.ts';
+import type { HttpResponse } from '../../../../src/wire/http/http.ts';
 import { encodedToJsonChunks } from '../../../../src/server/http/encoded-json.ts';
 import { ResponseMemoryBudget, ChunkedJsonWriter } from '../../../../src/server/http/json-response.ts';
 import { messageToJson } from '../../../../src/server/http/proto-json.ts';

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { isFromForeignPage, type OriginRules } from '../../../../src/server/http/origins.ts';
-import type { HttpRequest } from '../../../../src/wire/http.ts';
+import type { HttpRequest } from '../../../../src/wire/http/http.ts';
 
 const browser = { 'user-agent': 'Mozilla/5.0 (X11; Linux x86_64)' };
 const page = (origin: string) => ({ ...browser, origin });

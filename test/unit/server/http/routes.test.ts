@@ -8,7 +8,7 @@ import {
   createMetricsHttpHandler,
   type HttpRoutesOptions,
 } from '../../../../src/server/http/routes.ts';
-import type { HttpHandler } from '../../../../src/wire/http.ts';
+import type { HttpHandler } from '../../../../src/wire/http/http.ts';
 import { type FakeRequestOptions, FakeRequest, FakeResponse } from './support.ts';
 
 const metrics = 'etcd_server_has_leader 1\n'.repeat(100);

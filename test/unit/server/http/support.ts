@@ -1,6 +1,6 @@
 // In-memory fakes of an HTTP request and response.
 import type { CallPeerInfo } from '../../../../src/wire/call.ts';
-import type { HttpHeaders, HttpRequest, HttpResponse } from '../../../../src/wire/http.ts';
+import type { HttpHeaders, HttpRequest, HttpResponse } from '../../../../src/wire/http/http.ts';
 
 export interface FakeRequestOptions {
   readonly method?: string;

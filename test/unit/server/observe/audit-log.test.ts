@@ -6,7 +6,7 @@ import type { ProtoCodec, MessageInit } from '../../../../src/api/proto-io.ts';
 import { Code } from '../../../../src/api/status.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { AuditLog } from '../../../../src/server/observe/audit-log.ts';
-import { type CompletedCallInfo, type MethodObserver, noopCallObserver } from '../../../../src/wire/observer.ts';
+import { type CompletedCallInfo, type MethodObserver, noopCallObserver } from '../../../../src/wire/server/observer.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 type Entry = Readonly<Record<string, unknown>>;

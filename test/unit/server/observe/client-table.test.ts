@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { KV } from '../../../../src/api/gen/methods.ts';
 import { runStepsToCompletion } from '../../../../src/base/slicing/time-slices.ts';
 import { ClientTable } from '../../../../src/server/observe/client-table.ts';
-import { noopCallObserver } from '../../../../src/wire/observer.ts';
+import { noopCallObserver } from '../../../../src/wire/server/observer.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 function startTable() {

@@ -7,7 +7,7 @@ import { Code } from '../../../../src/api/status.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { type Log, type LogFields, silentLog } from '../../../../src/base/log.ts';
 import { SlowRequestLog } from '../../../../src/server/observe/request-log.ts';
-import { type CompletedCallInfo, type MethodObserver, noopCallObserver } from '../../../../src/wire/observer.ts';
+import { type CompletedCallInfo, type MethodObserver, noopCallObserver } from '../../../../src/wire/server/observer.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 interface Line {

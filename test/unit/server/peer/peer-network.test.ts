@@ -11,7 +11,7 @@ import { createPeerFence } from '../../../../src/server/fencing/peer-fence.ts';
 import { peerIdentityHeaders } from '../../../../src/server/peer/compatibility.ts';
 import { createPeerNetwork } from '../../../../src/server/peer/peer-network.ts';
 import { raftNotRunningMessage, removedSenderMessage } from '../../../../src/server/peer/transport.ts';
-import type { HttpRequest, HttpResponse } from '../../../../src/wire/http.ts';
+import type { HttpRequest, HttpResponse } from '../../../../src/wire/http/http.ts';
 import { configFromArgs } from '../bootstrap/harness.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 

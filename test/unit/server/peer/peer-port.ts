@@ -9,7 +9,7 @@ import { PeerMetrics } from '../../../../src/server/peer/peer-metrics.ts';
 import { type PeerRoutes, type PeerRoutesOptions, createPeerRoutes } from '../../../../src/server/peer/routes.ts';
 import { StoreTransferInbox } from '../../../../src/server/peer/snapshot/store-inbox.ts';
 import { indexReceivedStore } from '../../../../src/server/start/index-received-store.ts';
-import type { HttpHeaders, HttpRequest, HttpResponse } from '../../../../src/wire/http.ts';
+import type { HttpHeaders, HttpRequest, HttpResponse } from '../../../../src/wire/http/http.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { PeerTimeoutError } from '../../../../src/server/peer/peer-client.ts';

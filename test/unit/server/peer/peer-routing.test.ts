@@ -10,7 +10,7 @@ import type { PeerClient } from '../../../../src/server/peer/peer-client.ts';
 import { PeerMetrics } from '../../../../src/server/peer/peer-metrics.ts';
 import { Peer, type PeerOptions, SendOnlyPeer } from '../../../../src/server/peer/peer.ts';
 import type { PeerStreamKind } from '../../../../src/server/peer/stream-writer.ts';
-import type { HttpResponse } from '../../../../src/wire/http.ts';
+import type { HttpResponse } from '../../../../src/wire/http/http.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 class Stream {

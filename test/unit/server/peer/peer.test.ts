@@ -5,7 +5,7 @@ import { MetricsRegistry } from '../../../../src/base/metrics.ts';
 import { PeerClient } from '../../../../src/server/peer/peer-client.ts';
 import { PeerMetrics } from '../../../../src/server/peer/peer-metrics.ts';
 import { Peer } from '../../../../src/server/peer/peer.ts';
-import type { HttpResponse } from '../../../../src/wire/http.ts';
+import type { HttpResponse } from '../../../../src/wire/http/http.ts';
 import { unreachableEndpoint } from '../../../support/unreachable-endpoint.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 

@@ -12,7 +12,7 @@ import {
 } from '../../../../src/server/peer/transport.ts';
 import { localIdentity, PeerPort } from './peer-port.ts';
 import { createPeerRoutes, type PeerRoutesOptions } from '../../../../src/server/peer/routes.ts';
-import type { HttpRequest, HttpResponse } from '../../../../src/wire/http.ts';
+import type { HttpRequest, HttpResponse } from '../../../../src/wire/http/http.ts';
 
 // etcd members poll this route to check a peer's health, and treat the peer as down without a valid response.
 it('the peer probing route returns OK and the current time', () => {

@@ -16,7 +16,7 @@ import { indexReceivedStore } from '../../../../src/server/start/index-received-
 import { indexPageLayout } from '../../../../src/store/index/page-format.ts';
 import type { StoreFiles } from '../../../../src/store/backend.ts';
 import type { LogBackend } from '../../../../src/store/revlog/log-backend.ts';
-import type { HttpRequest } from '../../../../src/wire/http.ts';
+import type { HttpRequest } from '../../../../src/wire/http/http.ts';
 import { FaultyDisk } from '../../../support/faulty-disk.ts';
 import { compare, randomOp, applyOp, Model, open, settle } from '../../store/revlog/harness.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';

@@ -7,7 +7,7 @@ import { StoreTransferInbox } from '../../../../src/server/peer/snapshot/store-i
 import { receiveStoreFiles } from '../../../../src/server/peer/snapshot/store-receiver.ts';
 import { partialStoreDirName, Snapshotter } from '../../../../src/server/snap/snapshotter.ts';
 import { indexReceivedStore } from '../../../../src/server/start/index-received-store.ts';
-import type { HttpRequest } from '../../../../src/wire/http.ts';
+import type { HttpRequest } from '../../../../src/wire/http/http.ts';
 import { SimCrash, SimDisk } from '../../../simulation/sim-disk.ts';
 import { compare, open } from '../../store/revlog/harness.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';

@@ -5,7 +5,7 @@ import { newRaftMessage } from '../../../../src/raft/message.ts';
 import { type Message, MessageType } from '../../../../src/raft/types.ts';
 import { createPeerStreamDecoder } from '../../../../src/server/peer/framing.ts';
 import { PeerStreamWriter } from '../../../../src/server/peer/stream-writer.ts';
-import type { HttpResponse } from '../../../../src/wire/http.ts';
+import type { HttpResponse } from '../../../../src/wire/http/http.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 
 class Response {

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { KV, Watch } from '../../../../src/api/gen/methods.ts';
 import { Code } from '../../../../src/api/status.ts';
 import { createGrpcCallLogger } from '../../../../src/server/proxy/call-log.ts';
-import type { CompletedCallInfo } from '../../../../src/wire/observer.ts';
+import type { CompletedCallInfo } from '../../../../src/wire/server/observer.ts';
 import { recordingLog } from '../bootstrap/harness.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 

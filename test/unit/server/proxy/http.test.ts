@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { Code, errors, RpcError } from '../../../../src/api/status.ts';
 import type { Client } from '../../../../src/client/client.ts';
 import { type ProxyRoutesOptions, createProxyHttpHandler } from '../../../../src/server/proxy/http.ts';
-import type { HttpHeaders, HttpRequest, HttpResponse } from '../../../../src/wire/http.ts';
+import type { HttpHeaders, HttpRequest, HttpResponse } from '../../../../src/wire/http/http.ts';
 import { recordingLog, type LogLine } from '../bootstrap/harness.ts';
 
 interface Reply {

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { KV, Watch } from '../../../../src/api/gen/methods.ts';
 import { Code } from '../../../../src/api/status.ts';
 import { ProxyMetrics, grpcMethodType } from '../../../../src/server/proxy/metrics.ts';
-import type { CompletedCallInfo } from '../../../../src/wire/observer.ts';
+import type { CompletedCallInfo } from '../../../../src/wire/server/observer.ts';
 
 it('ProxyMetrics counts a call by method, type and status code', () => {
   const one = (value: number) => (): number => value;

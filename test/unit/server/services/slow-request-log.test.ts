@@ -3,7 +3,7 @@ import { beforeEach, expect, it } from 'vitest';
 import { KV } from '../../../../src/api/gen/methods.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { InProcessChannel } from '../../../../src/wire/in-process.ts';
-import type { CompletedCallInfo } from '../../../../src/wire/observer.ts';
+import type { CompletedCallInfo } from '../../../../src/wire/server/observer.ts';
 import { ServicesFixture } from './raftless-member.ts';
 
 let channel: InProcessChannel;

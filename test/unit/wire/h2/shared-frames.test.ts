@@ -2,9 +2,9 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { Watch } from '../../../../src/api/gen/methods.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
-import { Http2Binding } from '../../../../src/wire/http2.ts';
-import { defaultWireLimits } from '../../../../src/wire/limits.ts';
-import { GrpcServer } from '../../../../src/wire/server-call.ts';
+import { Http2Binding } from '../../../../src/wire/server/http2.ts';
+import { defaultWireLimits } from '../../../../src/wire/server/limits.ts';
+import { GrpcServer } from '../../../../src/wire/server/server-call.ts';
 import { createHandlers, createHandlerLog, type HandlerLog } from '../../../conformance/wire/fixture.ts';
 import {
   headerBlock,

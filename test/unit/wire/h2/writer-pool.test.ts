@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { defaultWireLimits } from '../../../../src/wire/limits.ts';
+import { defaultWireLimits } from '../../../../src/wire/server/limits.ts';
 import { OutputBufferPool } from '../../../../src/wire/h2/writer-pool.ts';
 
 it('OutputBufferPool reuses buffers grown to the socket high-water mark, up to 4 MiB in total', () => {

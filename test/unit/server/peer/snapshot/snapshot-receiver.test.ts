@@ -7,7 +7,7 @@ import {
   type SnapshotReceiveError,
   receiveSnapshot,
 } from '../../../../../src/server/peer/snapshot/snapshot-receiver.ts';
-import type { HttpRequest } from '../../../../../src/wire/http.ts';
+import type { HttpRequest } from '../../../../../src/wire/http/http.ts';
 import { FaultyDisk } from '../../../../support/faulty-disk.ts';
 import { FakeClock } from '../../../../support/fake-clock.ts';
 
