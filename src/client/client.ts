@@ -18,7 +18,7 @@ import { callOptionSchema, validateOptions } from './known-options.ts';
 import type { CallLayer } from './layers/layer.ts';
 import { LeaseKeeper, type KeptLease } from './lease.ts';
 import type { ClientOptions } from './options.ts';
-import { mayWriteHaveApplied, needsLeader } from './retry.ts';
+import { mayWriteHaveApplied, needsLeader } from './failover/retry.ts';
 import { cachedHeaders } from './revision.ts';
 import type { SchemaOutput, StandardSchema } from './view/parse.ts';
 import { View, type ViewOptions } from './view/view.ts';

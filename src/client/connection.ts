@@ -10,17 +10,17 @@ import {
   preferredEndpoint,
   type BalancerEndpoint,
   type RoutedCallOptions,
-} from './balancer.ts';
+} from './failover/balancer.ts';
 import { areCallsTraced, callTracingChannel, type CallTrace } from './diagnostics.ts';
 import { EtcdError, etcdErrorName } from './errors.ts';
-import { CallRetrier, type RetryState } from './call-retrier.ts';
-import { HangMonitor } from './hang-monitor.ts';
+import { CallRetrier, type RetryState } from './failover/call-retrier.ts';
+import { HangMonitor } from './failover/hang-monitor.ts';
 import { validateOptions } from './known-options.ts';
 import type { CallLayer, OpenedStream } from './layers/layer.ts';
 import { clientOptionSchema, balancerPolicies, type ClientOptions, type LeaseClock } from './options.ts';
 import { Authenticator } from './login.ts';
 import { hasValidUnicode, invalidUtf8Error } from './checks/request-strings.ts';
-import { failoverHeader, isProxyWithoutMember, isWriteRequest, needsLeader } from './retry.ts';
+import { failoverHeader, isProxyWithoutMember, isWriteRequest, needsLeader } from './failover/retry.ts';
 import { allowManyAbortListeners } from './signals.ts';
 import { awaitWithDeadline } from './timers.ts';
 

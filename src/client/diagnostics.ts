@@ -2,7 +2,7 @@
 import { channel, tracingChannel } from 'node:diagnostics_channel';
 import { RpcError } from '../api/status.ts';
 import { EtcdError } from './errors.ts';
-import { passwordFailures } from './retry.ts';
+import { passwordFailures } from './failover/retry.ts';
 
 /**
  * The message of the tracing channel `tsetcd.call`: one call with all its attempts. Keys and values are only in

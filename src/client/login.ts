@@ -3,12 +3,12 @@ import { Auth } from '../api/gen/methods.ts';
 import { RpcError } from '../api/status.ts';
 import type { CallOptions } from '../wire/channel.ts';
 import { channelClosedStatus } from '../wire/client/channel-options.ts';
-import type { BalancerEndpoint, EndpointBalancer } from './balancer.ts';
+import type { BalancerEndpoint, EndpointBalancer } from './failover/balancer.ts';
 import { type ErrorReason, EtcdError } from './errors.ts';
-import { hedgeAttempts } from './hedge.ts';
+import { hedgeAttempts } from './failover/hedge.ts';
 import type { ClientOptions } from './options.ts';
 import { hasValidUnicode, invalidUtf8Error } from './checks/request-strings.ts';
-import { decideRecovery, passwordFailures } from './retry.ts';
+import { decideRecovery, passwordFailures } from './failover/retry.ts';
 import { awaitWithDeadline } from './timers.ts';
 
 /**

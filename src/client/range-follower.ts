@@ -14,7 +14,7 @@ import { reportRetry } from './diagnostics.ts';
 import { clientClosedError, isHistoryLost } from './errors.ts';
 import type { CallLayer } from './layers/layer.ts';
 import type { KeyRange } from './pages.ts';
-import { decideRecovery } from './retry.ts';
+import { decideRecovery } from './failover/retry.ts';
 import { clientClock } from './timers.ts';
 import type { StorePosition } from './watch-continuity.ts';
 import type { WatchBatch, Watcher } from './watcher.ts';

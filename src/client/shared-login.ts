@@ -4,7 +4,7 @@ import { RpcError } from '../api/status.ts';
 import { utf8Bytes } from '../base/bytes.ts';
 import { Client } from './client.ts';
 import { etcdErrorName } from './errors.ts';
-import { hedgeAttempts } from './hedge.ts';
+import { hedgeAttempts } from './failover/hedge.ts';
 import type { ClientOptions } from './options.ts';
 
 /**

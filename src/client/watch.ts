@@ -11,7 +11,7 @@ import { Code, errors, RpcError, type Status } from '../api/status.ts';
 import type { CallOptions, ClientStream } from '../wire/channel.ts';
 import { isWebPageStatus } from '../wire/grpc-headers.ts';
 import { isRefusedStream } from '../wire/client/reset-status.ts';
-import { preferredEndpoint, type BalancerEndpoint } from './balancer.ts';
+import { preferredEndpoint, type BalancerEndpoint } from './failover/balancer.ts';
 import {
   EtcdError,
   isStaleToken,
@@ -23,7 +23,7 @@ import {
 } from './errors.ts';
 import type { CallLayer, OpenedStream } from './layers/layer.ts';
 import { sendsProgressAfterEvents, WatchProgressTracker, toleratesProgressRequests } from './progress-requests.ts';
-import { decideRecovery } from './retry.ts';
+import { decideRecovery } from './failover/retry.ts';
 import { responseRevision } from './revision.ts';
 import { clientClock, sleepOrCancel } from './timers.ts';
 import { sleep } from '../base/sleep.ts';

@@ -1,6 +1,6 @@
 import type { MemberPromoteResponse } from '../api/gen/etcdserverpb.ts';
 import { Cluster } from '../api/gen/methods.ts';
-import { isForwardedPromoteError } from '../client/forwarded-promote-error.ts';
+import { isForwardedPromoteError } from '../client/failover/forwarded-promote-error.ts';
 import { findRpcErrorCause } from '../bulk/txn-splitter.ts';
 import { checkCluster } from '../client/health/cluster-check.ts';
 import { type ClusterAccess, callCluster } from './cluster-access.ts';

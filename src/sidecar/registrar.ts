@@ -1,7 +1,7 @@
 /** Keeps the keys of an instance in the store exactly while it is healthy. */
 import { Code, RpcError } from '../api/status.ts';
 import type { Client } from '../client/client.ts';
-import { pauseBeforeRetry, retryDuringOutage } from '../client/outage.ts';
+import { pauseBeforeRetry, retryDuringOutage } from '../client/failover/outage.ts';
 import { keepKeys, type KeptKeys, type KeyToKeep } from '../client/recipes/keep-key.ts';
 import { combineAbortSignals } from '../client/signals.ts';
 import { clientClock } from '../client/timers.ts';

@@ -6,7 +6,7 @@ import type { WatchRequest } from '../../api/gen/etcdserverpb.ts';
 import { watchBatchDelayMetadataKey } from '../../api/metadata.ts';
 import { Code, RpcError, type Status } from '../../api/status.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
-import type { BalancerEndpoint } from '../../client/balancer.ts';
+import type { BalancerEndpoint } from '../../client/failover/balancer.ts';
 import {
   EtcdError,
   isStaleToken,
@@ -14,7 +14,7 @@ import {
   parseWatchCancelReason,
   WatchCanceledError,
 } from '../../client/errors.ts';
-import { probeEndpointLiveness } from '../../client/hang-detection.ts';
+import { probeEndpointLiveness } from '../../client/failover/hang-detection.ts';
 import type { CallLayer } from '../../client/layers/layer.ts';
 import { isStaleTokenCancelReason } from '../../client/watch.ts';
 import { WatchFragmentAssembler } from '../../client/revision-assembler.ts';

@@ -11,7 +11,7 @@ import { checkClient, type Client } from '../client.ts';
 import { compare, op } from '../txn.ts';
 import { LeaseExpiredError } from '../errors.ts';
 import { callOptionSchema, validateOptions, waitOptionSchema } from '../known-options.ts';
-import { recoverLostResponse } from '../outage.ts';
+import { recoverLostResponse } from '../failover/outage.ts';
 import { joinLockQueueReliably } from './late-writes.ts';
 import { interruptibleGenerator } from '../interruptible-generator.ts';
 import { awaitWithTimeout } from '../timers.ts';

@@ -4,13 +4,13 @@
  * session lives.
  */
 import { compare, op } from '../txn.ts';
-import { mayWriteHaveApplied } from '../retry.ts';
+import { mayWriteHaveApplied } from '../failover/retry.ts';
 import { releaseLocalLock, acquireLocalLockForCleanup } from './local-lock.ts';
 import type { Session, WaitOptions } from './session.ts';
 import { combineAbortSignals } from '../signals.ts';
 import { deleteAbandonedKey, joinLockQueue } from './wait-queue.ts';
 import { followKey } from '../range-follower.ts';
-import { recoverLostResponse, retryDuringOutage, sendRepeatable } from '../outage.ts';
+import { recoverLostResponse, retryDuringOutage, sendRepeatable } from '../failover/outage.ts';
 import { shareBetweenCopies } from '../cross-copy-state.ts';
 
 /** How long to watch for a late write, ms. TCP retransmits unacknowledged data for about this long. */

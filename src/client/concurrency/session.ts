@@ -4,7 +4,7 @@ import { checkClient, type Client } from '../client.ts';
 import { checkTtl } from '../arguments.ts';
 import { EtcdError, LeaseExpiredError } from '../errors.ts';
 import { callOptionSchema, validateOptions, type OptionSchema } from '../known-options.ts';
-import { recoverLostResponse, sendRepeatable } from '../outage.ts';
+import { recoverLostResponse, sendRepeatable } from '../failover/outage.ts';
 import type { KeptLease } from '../lease.ts';
 import { checkArgumentCount, usableOptions } from '../checks/ignored-arguments.ts';
 import { typeTag } from '../checks/type-names.ts';

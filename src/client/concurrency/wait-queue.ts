@@ -18,14 +18,14 @@ import type { CallOptions } from '../../wire/channel.ts';
 import { compare, op } from '../txn.ts';
 import type { Client } from '../client.ts';
 import { LeaseExpiredError } from '../errors.ts';
-import { isClusterOutageError, pauseBeforeRetry, sendRepeatable } from '../outage.ts';
+import { isClusterOutageError, pauseBeforeRetry, sendRepeatable } from '../failover/outage.ts';
 import { rethrowAsLeaseExpired, type Session, type WaitOptions } from './session.ts';
 import { responseRevision } from '../revision.ts';
 import { waitAtMost } from '../timers.ts';
 import { quote } from '../../base/text/quote.ts';
 import { waitForState } from '../range-follower.ts';
 import { pageKeys } from '../pages.ts';
-import { originalCode } from '../retry.ts';
+import { originalCode } from '../failover/retry.ts';
 
 export const lockWaiterKey = (prefix: Uint8Array, lease: bigint): Uint8Array =>
   Buffer.concat([prefix, utf8Bytes(lease.toString(16))]);

@@ -5,7 +5,7 @@ import type { Bytes } from '../arguments.ts';
 import { LeaseExpiredError } from '../errors.ts';
 import { validateOptions, type OptionSchema, waitOptionSchema } from '../known-options.ts';
 import { Mutex } from './mutex.ts';
-import { isClusterOutageError, pauseBeforeRetry } from '../outage.ts';
+import { isClusterOutageError, pauseBeforeRetry } from '../failover/outage.ts';
 import { Session, type WaitOptions } from './session.ts';
 import { Semaphore } from './semaphore.ts';
 import { allowManyAbortListeners, combineAbortSignals } from '../signals.ts';

@@ -6,7 +6,7 @@ import type { Member } from '../../api/gen/etcdserverpb.ts';
 import { Cluster } from '../../api/gen/methods.ts';
 import { RpcError } from '../../api/status.ts';
 import { Client } from '../client.ts';
-import { hedgeAttempts } from '../hedge.ts';
+import { hedgeAttempts } from '../failover/hedge.ts';
 import type { ClientOptions } from '../options.ts';
 import { claimsLeadership, reportsHavingLeader, type Observation } from './observation.ts';
 

@@ -2,7 +2,7 @@
 import type { MethodDef } from '../../api/gen/methods.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
 import type { CallOptions } from '../../wire/channel.ts';
-import type { BalancerEndpoint } from '../balancer.ts';
+import type { BalancerEndpoint } from '../failover/balancer.ts';
 import { clientClosedError } from '../errors.ts';
 import { allowManyAbortListeners, combineAbortSignals } from '../signals.ts';
 import { type OpenedStream, PassThroughLayer } from './layer.ts';

@@ -6,7 +6,7 @@
 import type { MethodDef } from '../../api/gen/methods.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
 import type { CallOptions, ClientStream } from '../../wire/channel.ts';
-import type { BalancerEndpoint } from '../balancer.ts';
+import type { BalancerEndpoint } from '../failover/balancer.ts';
 import type { ErrorReason } from '../errors.ts';
 import type { LeaseClock } from '../options.ts';
 

@@ -10,7 +10,7 @@ import { checkClient, Client } from '../client.ts';
 import { PassThroughLayer } from './layer.ts';
 import { responseRevision } from '../revision.ts';
 import { pauseCall } from '../timers.ts';
-import { isWriteRequest } from '../retry.ts';
+import { isWriteRequest } from '../failover/retry.ts';
 import { continuityChecks } from '../watch-continuity.ts';
 import { checkArgumentCount } from '../checks/ignored-arguments.ts';
 

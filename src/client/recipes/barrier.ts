@@ -7,9 +7,9 @@ import { callOptionSchema, validateOptions, waitOptionSchema } from '../known-op
 import type { Session, WaitOptions } from '../concurrency/session.ts';
 import { deleteWaiterKey } from '../concurrency/wait-queue.ts';
 import { confirmDeletion, createKeyIfAbsent, uniqueValue } from './keys.ts';
-import { mayWriteHaveApplied } from '../retry.ts';
+import { mayWriteHaveApplied } from '../failover/retry.ts';
 import { withSharedTimeout } from '../timers.ts';
-import { sendRepeatable } from '../outage.ts';
+import { sendRepeatable } from '../failover/outage.ts';
 import { compare, op } from '../txn.ts';
 import { waitForState } from '../range-follower.ts';
 import { checkArgumentCount, usableOptions, ignoredError } from '../checks/ignored-arguments.ts';

@@ -7,7 +7,7 @@ import { Code } from '../../api/status.ts';
 import { checkClient, type Client } from '../client.ts';
 import { type ServiceEndpoint, watchService } from './services.ts';
 import { clientClosedError } from '../errors.ts';
-import { pauseBeforeRetry } from '../outage.ts';
+import { pauseBeforeRetry } from '../failover/outage.ts';
 import { checkArgumentCount, ignoredError } from '../checks/ignored-arguments.ts';
 import { describeType } from '../checks/type-names.ts';
 

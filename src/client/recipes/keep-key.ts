@@ -9,7 +9,7 @@ import { LeaseExpiredError, type EtcdError } from '../errors.ts';
 import { rethrowAsLeaseExpired, Session } from '../concurrency/session.ts';
 import { combineAbortSignals } from '../signals.ts';
 import { followKey } from '../range-follower.ts';
-import { pauseBeforeRetry, recoverLostResponse } from '../outage.ts';
+import { pauseBeforeRetry, recoverLostResponse } from '../failover/outage.ts';
 
 /** Pause after a failure, ms. */
 const retryMs = 1000;

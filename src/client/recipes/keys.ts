@@ -6,7 +6,7 @@ import { toBytes, type Bytes } from '../arguments.ts';
 import { compare, op } from '../txn.ts';
 import type { Client } from '../client.ts';
 import { rethrowAsLeaseExpired, type WaitOptions } from '../concurrency/session.ts';
-import { recoverLostResponse } from '../outage.ts';
+import { recoverLostResponse } from '../failover/outage.ts';
 import { responseRevision } from '../revision.ts';
 import { pauseCall } from '../timers.ts';
 

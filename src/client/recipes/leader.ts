@@ -4,7 +4,7 @@ import { toBytes, type Bytes } from '../arguments.ts';
 import { checkClient, type Client } from '../client.ts';
 import { Election } from '../concurrency/election.ts';
 import { validateOptions, type OptionSchema, waitOptionSchema } from '../known-options.ts';
-import { isClusterOutageError } from '../outage.ts';
+import { isClusterOutageError } from '../failover/outage.ts';
 import { combineAbortSignals } from '../signals.ts';
 import { type SessionLoopOptions, runSessionLoop } from './sessions.ts';
 import { usableOptions } from '../checks/ignored-arguments.ts';

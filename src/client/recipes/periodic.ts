@@ -13,7 +13,7 @@ import type { WaitOptions } from '../concurrency/session.ts';
 import { combineAbortSignals } from '../signals.ts';
 import { type SessionLoopOutcome, runSessionLoop } from './sessions.ts';
 import { sleepOrCancel } from '../timers.ts';
-import { retryDuringOutage } from '../outage.ts';
+import { retryDuringOutage } from '../failover/outage.ts';
 import { checkArgumentCount } from '../checks/ignored-arguments.ts';
 
 /** Maximum length of one sleep, ms: Node's timers last at most 24 days, and the clock may be adjusted meanwhile. */

@@ -15,7 +15,7 @@ import { callOptionSchema, validateOptions } from '../known-options.ts';
 import { keyWithPrefix, backOffAfterConflict, uniqueValue } from './keys.ts';
 import { QueueConsumer, rethrowWithPrefixes } from './queue-consumer.ts';
 import { runInTurn } from './turns.ts';
-import { recoverLostResponse } from '../outage.ts';
+import { recoverLostResponse } from '../failover/outage.ts';
 import { responseRevision } from '../revision.ts';
 import { checkArgumentCount, usableOptions } from '../checks/ignored-arguments.ts';
 

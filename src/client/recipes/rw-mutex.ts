@@ -21,7 +21,7 @@ import { callOptionSchema, validateOptions, waitOptionSchema } from '../known-op
 import { LeaseExpiredError } from '../errors.ts';
 import { LockKeyMonitor } from '../concurrency/lock-key-monitor.ts';
 import { withLateWriteCleanup } from '../concurrency/late-writes.ts';
-import { sendRepeatable } from '../outage.ts';
+import { sendRepeatable } from '../failover/outage.ts';
 import { combineAbortSignals } from '../signals.ts';
 import { createKeyIfAbsent, keyWithPrefix, uniqueTimestampName } from './keys.ts';
 import { type Acquisition, cancelledError, PendingAcquisitions } from '../concurrency/pending-acquisitions.ts';

@@ -12,7 +12,7 @@ import { interruptibleGenerator } from '../interruptible-generator.ts';
 import { keepKeys } from './keep-key.ts';
 import { keyWithPrefix } from './keys.ts';
 import type { View, ViewOptions } from '../view/view.ts';
-import { decideRecovery } from '../retry.ts';
+import { decideRecovery } from '../failover/retry.ts';
 import { checkJsonValue } from '../checks/json-values.ts';
 import { usableOptions } from '../checks/ignored-arguments.ts';
 

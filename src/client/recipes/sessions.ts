@@ -1,7 +1,7 @@
 /** The retry loop of recipes that continue with a new session after losing one. */
 import type { Client } from '../client.ts';
 import { LeaseExpiredError } from '../errors.ts';
-import { isClusterOutageError, pauseBeforeRetry } from '../outage.ts';
+import { isClusterOutageError, pauseBeforeRetry } from '../failover/outage.ts';
 import { Session } from '../concurrency/session.ts';
 import { reportRetry } from '../diagnostics.ts';
 

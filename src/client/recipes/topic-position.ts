@@ -24,7 +24,7 @@ import { Code } from '../../api/status.ts';
 import { utf8Text } from '../../base/bytes.ts';
 import type { Client } from '../client.ts';
 import { EtcdError } from '../errors.ts';
-import { retryDuringOutage } from '../outage.ts';
+import { retryDuringOutage } from '../failover/outage.ts';
 import { readCurrentKey } from '../pages.ts';
 import { responseRevision } from '../revision.ts';
 import { compare, op } from '../txn.ts';

@@ -26,7 +26,7 @@ import { isHistoryLost } from '../errors.ts';
 import { interruptibleGenerator } from '../interruptible-generator.ts';
 import { confirmDeletion, createKeyIfAbsent, keyWithPrefix, uniqueTimestampName } from './keys.ts';
 import { Message } from './message.ts';
-import { recoverLostResponse, retryDuringOutage } from '../outage.ts';
+import { recoverLostResponse, retryDuringOutage } from '../failover/outage.ts';
 import { decidePosition, ignoreRefusal, type SubscriberKeys, SubscriberPosition } from './topic-position.ts';
 import { RangeFollower } from '../range-follower.ts';
 import { readCurrentKey } from '../pages.ts';

@@ -3,9 +3,9 @@
  */
 import type { MethodDef } from '../../api/gen/methods.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
-import { leaderlessPauseMs, type PacedCallOptions } from '../../client/call-retrier.ts';
+import { leaderlessPauseMs, type PacedCallOptions } from '../../client/failover/call-retrier.ts';
 import { Client } from '../../client/client.ts';
-import { hedgeAttempts } from '../../client/hedge.ts';
+import { hedgeAttempts } from '../../client/failover/hedge.ts';
 import { PassThroughLayer } from '../../client/layers/layer.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';

@@ -8,7 +8,7 @@ import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
 import { compare, op } from '../../client/txn.ts';
 import { findRpcErrorCause } from '../../bulk/txn-splitter.ts';
-import { mayWriteHaveApplied } from '../../client/retry.ts';
+import { mayWriteHaveApplied } from '../../client/failover/retry.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import type { ParsedFlags } from '../cli/flags/flags.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';

@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { KV, Lease } from '../../api/gen/methods.ts';
 import { compare, op } from '../../client/txn.ts';
-import { mayWriteHaveApplied } from '../../client/retry.ts';
+import { mayWriteHaveApplied } from '../../client/failover/retry.ts';
 import { clusterCallTimeoutMs, effectiveUserName, createCaller } from '../access.ts';
 import { parseBatch, planId } from '../batch-plans.ts';
 import { BadRequest, parseJsonBytes, parseHexIdField, toJsonKeyValue } from '../bytes.ts';

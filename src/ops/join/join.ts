@@ -10,7 +10,7 @@ import { type Log, silentLog } from '../../base/log.ts';
 import { compareMinorVersions, etcdServerVersion } from '../../base/version.ts';
 import { Client } from '../../client/client.ts';
 import { type EtcdError, etcdErrorName } from '../../client/errors.ts';
-import { isForwardedPromoteError } from '../../client/forwarded-promote-error.ts';
+import { isForwardedPromoteError } from '../../client/failover/forwarded-promote-error.ts';
 import { isGrpcProxyMemberList } from '../../client/health/member-list.ts';
 import { RealClock } from '../../host/real-clock.ts';
 import type { ServerConfig } from '../../server/config/config.ts';

@@ -15,7 +15,7 @@ import { bytesToLatin1, equalBytes, hasPrefix, prefixEnd, utf8Bytes } from '../.
 import { quote } from '../../base/text/quote.ts';
 import { demotedKey, mirrorKeysPrefix, promotedKey } from '../../bulk/mirror-keys.ts';
 import { isTxnTooLarge } from '../../bulk/txn-splitter.ts';
-import { retryDuringOutage } from '../../client/outage.ts';
+import { retryDuringOutage } from '../../client/failover/outage.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import { rangeOfPrefix } from './compare.ts';
 import { type MirrorRecord, recordKey } from './record.ts';

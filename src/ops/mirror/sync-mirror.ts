@@ -7,7 +7,7 @@ import type { Clock } from '../../base/clock.ts';
 import { sleep } from '../../base/sleep.ts';
 import { reportRetry } from '../../client/diagnostics.ts';
 import { isHistoryLost } from '../../client/errors.ts';
-import { isClusterOutageError } from '../../client/outage.ts';
+import { isClusterOutageError } from '../../client/failover/outage.ts';
 import { formatRpcError } from '../../client/rpc-error-text.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import { ChangeFeed } from './change-feed.ts';

@@ -6,7 +6,7 @@ import type { Member } from '../../api/gen/etcdserverpb.ts';
 import { Code, type ErrorName } from '../../api/status.ts';
 import { leadsOwnCluster } from '../../client/health/cluster-health.ts';
 import { etcdErrorName } from '../../client/errors.ts';
-import { isForwardedPromoteError } from '../../client/forwarded-promote-error.ts';
+import { isForwardedPromoteError } from '../../client/failover/forwarded-promote-error.ts';
 import { findEtcdErrorName, findRpcErrorCause } from '../../bulk/txn-splitter.ts';
 import type { MemberHealth } from '../../client/health/presence.ts';
 import type { ClusterHealth } from '../../client/health/cluster-check.ts';

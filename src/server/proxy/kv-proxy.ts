@@ -13,7 +13,7 @@ import { Auth, KV, type MethodDef } from '../../api/gen/methods.ts';
 import { History } from '../../api/gen/tsetcdpb.ts';
 import { Code, errors } from '../../api/status.ts';
 import { bytesToLatin1, copyBytes, emptyBytes } from '../../base/bytes.ts';
-import { isWriteRequest, mayWriteHaveApplied } from '../../client/retry.ts';
+import { isWriteRequest, mayWriteHaveApplied } from '../../client/failover/retry.ts';
 import { responseRevision } from '../../client/revision.ts';
 import type { GrpcHandlerTable, UnaryCall } from '../../wire/call.ts';
 import { isAuthRefusal } from './credentials.ts';

@@ -10,7 +10,7 @@ import type { Clock, Timer } from '../../base/clock.ts';
 import type { CallLayer } from '../../client/layers/layer.ts';
 import { etcdErrorName } from '../../client/errors.ts';
 import type { GrpcHandlerTable, StreamCall } from '../../wire/call.ts';
-import type { BalancerEndpoint } from '../../client/balancer.ts';
+import type { BalancerEndpoint } from '../../client/failover/balancer.ts';
 import type { ClientStream } from '../../wire/channel.ts';
 import { identityFromMetadata, type CallerIdentity } from './identity.ts';
 import { forwardAndClearCache } from './kv-proxy.ts';

@@ -6,7 +6,7 @@ import type { Clock, Timer } from '../../base/clock.ts';
 import { CooperativeScheduler, type CooperativeTask } from '../../base/slicing/cooperative-scheduler.ts';
 import { HandleList } from '../../base/handle-list.ts';
 import type { Log } from '../../base/log.ts';
-import { probeEndpointLiveness } from '../../client/hang-detection.ts';
+import { probeEndpointLiveness } from '../../client/failover/hang-detection.ts';
 import type { ChannelFactory } from '../../client/options.ts';
 import type { Channel } from '../../wire/channel.ts';
 import { cacheAgeMsMax } from './range-cache.ts';

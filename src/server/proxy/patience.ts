@@ -4,7 +4,7 @@
  * call by themselves, here or elsewhere, and lets all others wait.
  */
 import { errors, noConnectionStatus, type Status } from '../../api/status.ts';
-import { failoverHeader } from '../../client/retry.ts';
+import { failoverHeader } from '../../client/failover/retry.ts';
 import type { CallMetadata } from '../../wire/call.ts';
 
 /** The wait of a caller that has no deadline and may not recover from an error, ms: enough for a member's restart. */

@@ -8,7 +8,7 @@ import { Election, KV, Lease, Lock, type MethodDef } from '../../api/gen/methods
 import { type MessageInit, ProtoReader } from '../../api/proto-io.ts';
 import type { Clock } from '../../base/clock.ts';
 import { type CallLayer, PassThroughLayer } from '../../client/layers/layer.ts';
-import { needsLeader } from '../../client/retry.ts';
+import { needsLeader } from '../../client/failover/retry.ts';
 import { responseRevision } from '../../client/revision.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import type { RangeCache } from './range-cache.ts';

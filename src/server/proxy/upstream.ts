@@ -4,7 +4,7 @@ import type { ProtoCodec, MessageInit } from '../../api/proto-io.ts';
 import { Code, errors, noConnectionStatus, RpcError, type Status } from '../../api/status.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { CallLayer } from '../../client/layers/layer.ts';
-import { isWriteRequest } from '../../client/retry.ts';
+import { isWriteRequest } from '../../client/failover/retry.ts';
 import {
   type GrpcHandlerTable,
   type CallMetadata,

@@ -11,10 +11,10 @@ import { bytesToLatin1, emptyBytes, equalBytes, utf8Bytes } from '../../base/byt
 import { HandleList } from '../../base/handle-list.ts';
 import { RetryLimiter } from '../../base/retry-limiter.ts';
 import { sleep } from '../../base/sleep.ts';
-import type { BalancerEndpoint } from '../../client/balancer.ts';
+import type { BalancerEndpoint } from '../../client/failover/balancer.ts';
 import { Client } from '../../client/client.ts';
 import { etcdErrorName } from '../../client/errors.ts';
-import { isClusterOutageError } from '../../client/outage.ts';
+import { isClusterOutageError } from '../../client/failover/outage.ts';
 import { compare, op } from '../../client/txn.ts';
 import {
   deleteWaiterKey,

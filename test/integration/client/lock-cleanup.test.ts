@@ -4,7 +4,7 @@ import { describe, expect, it, type TestContext } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
 import { Election, Mutex, observe, Queue, runPeriodically, RWMutex, Session } from '../../../src/client/index.ts';
 import { PassThroughLayer } from '../../../src/client/layers/layer.ts';
-import { isWriteRequest } from '../../../src/client/retry.ts';
+import { isWriteRequest } from '../../../src/client/failover/retry.ts';
 import { errors, RpcError, type Status } from '../../../src/api/status.ts';
 import { startMember } from '../../../src/server/embed.ts';
 import { until } from '../../support/wait.mjs';

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { constants, createServer, type ServerHttp2Stream } from 'node:http2';
 import { createServer as createTcpServer, type Server } from 'node:net';
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { MemberProbe } from '../../../src/client/hang-detection.ts';
+import { MemberProbe } from '../../../src/client/failover/hang-detection.ts';
 import { connect, type ConnectOptions, rpc } from '../../../src/client/index.ts';
 import { until } from '../../support/wait.mjs';
 

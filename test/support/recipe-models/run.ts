@@ -4,7 +4,7 @@
  * reports any call that is blocked although it should have completed (liveness).
  */
 import type * as Library from '../../../src/client/index.ts';
-import { isWriteRequest } from '../../../src/client/retry.ts';
+import { isWriteRequest } from '../../../src/client/failover/retry.ts';
 import { random } from '../random.ts';
 import { nextTurn, sleep, until } from '../wait.mjs';
 

@@ -2,7 +2,7 @@
 import { Code, RpcError } from '../../../src/api/status.ts';
 import { Client, Session } from '../../../src/client/index.ts';
 import { type ChannelFactory, parseEndpoint } from '../../../src/client/options.ts';
-import { isWriteRequest } from '../../../src/client/retry.ts';
+import { isWriteRequest } from '../../../src/client/failover/retry.ts';
 import { sleepOrCancel } from '../../../src/client/timers.ts';
 import { transports } from '../../../src/client/transports.ts';
 import { type WriteCell, type WriteRow, writeRows } from './write-rows.ts';

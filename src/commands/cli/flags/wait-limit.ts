@@ -1,7 +1,7 @@
 /** Time limits of commands that wait, which include connecting and logging in. */
 import { clampTimerDelay, timerMsMax } from '../../../base/timer-delay.ts';
 import type { Client } from '../../../client/client.ts';
-import { isClusterOutageError } from '../../../client/outage.ts';
+import { isClusterOutageError } from '../../../client/failover/outage.ts';
 import type { CommandInvocation } from '../invocation.ts';
 import { waitForAbort } from '../../process/signals.ts';
 import { errors, RpcError } from '../../../api/status.ts';

@@ -1,6 +1,6 @@
 // Tests the client-side cache of withLeasing. Cached reads must always match what the cluster would return.
 import { beforeEach, describe, expect, it, vi } from 'vitest';
-import { onHang, type RoutedCallOptions } from '../../../../src/client/balancer.ts';
+import { onHang, type RoutedCallOptions } from '../../../../src/client/failover/balancer.ts';
 import { type CallLayer, PassThroughLayer } from '../../../../src/client/layers/layer.ts';
 import { Client, compare, op, prefixEnd, withLeasing } from '../../../../src/client/index.ts';
 import type { LeaseKeepAliveResponse } from '../../../../src/api/gen/etcdserverpb.ts';

@@ -14,7 +14,7 @@ import {
   Topic,
 } from '../../../../src/client/index.ts';
 import { PassThroughLayer } from '../../../../src/client/layers/layer.ts';
-import { isWriteRequest } from '../../../../src/client/retry.ts';
+import { isWriteRequest } from '../../../../src/client/failover/retry.ts';
 import type { CallOptions } from '../../../../src/wire/channel.ts';
 import { memberForEach } from '../../../support/member-hooks.ts';
 

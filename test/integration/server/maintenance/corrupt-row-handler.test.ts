@@ -8,7 +8,7 @@ import { errors } from '../../../../src/api/status.ts';
 import type { Clock } from '../../../../src/base/clock.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { rpc } from '../../../../src/client/index.ts';
-import { mayWriteHaveApplied } from '../../../../src/client/retry.ts';
+import { mayWriteHaveApplied } from '../../../../src/client/failover/retry.ts';
 import { RealDisk } from '../../../../src/host/disk/real-disk.ts';
 import { RealClock } from '../../../../src/host/real-clock.ts';
 import { restoreSnapshot } from '../../../../src/server/offline/restore.ts';

@@ -3,7 +3,7 @@
  * restored.
  */
 import { type Client, compare, Election, LeaseExpiredError, Mutex, op, Session } from '../../../../src/client/index.ts';
-import { isClusterOutageError } from '../../../../src/client/outage.ts';
+import { isClusterOutageError } from '../../../../src/client/failover/outage.ts';
 import { sleep } from '../../../support/wait.mjs';
 
 const timeoutMs = 1000;

@@ -1,7 +1,7 @@
 /** Makes and records random writes, and checks that watches deliver exactly those changes. */
 import { expect } from 'vitest';
 import { type Client, compare, op, WatchCanceledError, type Watcher } from '../../../../src/client/index.ts';
-import { isClusterOutageError } from '../../../../src/client/outage.ts';
+import { isClusterOutageError } from '../../../../src/client/failover/outage.ts';
 import { until } from '../../../support/wait.mjs';
 
 const keys = Array.from({ length: 100 }, (_, i) => `k/${String(i).padStart(2, '0')}`);

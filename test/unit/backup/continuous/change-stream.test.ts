@@ -3,7 +3,7 @@ import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { type WatchRequest, WatchResponse } from '../../../../src/api/gen/etcdserverpb.ts';
 import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import { Code, errors, RpcError } from '../../../../src/api/status.ts';
-import type { BalancerEndpoint } from '../../../../src/client/balancer.ts';
+import type { BalancerEndpoint } from '../../../../src/client/failover/balancer.ts';
 import { ChangeStream, BackupChainEnded, HistoryDiverged } from '../../../../src/backup/continuous/change-stream.ts';
 import { type RowWatchResponse, storedRowsWatchMethod } from '../../../../src/backup/continuous/stored-rows.ts';
 import { ChainTailChecksums } from '../../../../src/backup/continuous/tail-checksums.ts';

@@ -2,7 +2,7 @@
 import type { MethodDef } from '../../../../src/api/gen/methods.ts';
 import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import { RpcError, type Status } from '../../../../src/api/status.ts';
-import type { BalancerEndpoint } from '../../../../src/client/balancer.ts';
+import type { BalancerEndpoint } from '../../../../src/client/failover/balancer.ts';
 import type { CallLayer } from '../../../../src/client/layers/layer.ts';
 import type { GrpcHandlerTable, CallPeerInfo, StreamCall, UnaryCall } from '../../../../src/wire/call.ts';
 import type { CallOptions, ClientStream } from '../../../../src/wire/channel.ts';

@@ -1,11 +1,11 @@
 // Tests how EndpointBalancer picks an endpoint: it rotates, backs off after failures, and prefers connected ones.
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { Code, errors, RpcError } from '../../../src/api/status.ts';
-import { EndpointBalancer, type BalancerEndpoint } from '../../../src/client/balancer.ts';
-import type { BalancerPolicy } from '../../../src/client/options.ts';
-import type { Channel } from '../../../src/wire/channel.ts';
-import type { ChannelOptions } from '../../../src/wire/client/channel-options.ts';
-import { typeError } from './type-error.ts';
+import { Code, errors, RpcError } from '../../../../src/api/status.ts';
+import { EndpointBalancer, type BalancerEndpoint } from '../../../../src/client/failover/balancer.ts';
+import type { BalancerPolicy } from '../../../../src/client/options.ts';
+import type { Channel } from '../../../../src/wire/channel.ts';
+import type { ChannelOptions } from '../../../../src/wire/client/channel-options.ts';
+import { typeError } from '../type-error.ts';
 
 class Endpoint {
   ready = true;

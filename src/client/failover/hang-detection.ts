@@ -2,13 +2,13 @@
  * Probes for members that keep their connections open but do not serve: a suspended process, a lost network, a hung
  * disk, or a member that is cut off from its leader.
  */
-import { Maintenance, type MethodDef, Cluster, KV } from '../api/gen/methods.ts';
-import { Code, errors, RpcError } from '../api/status.ts';
-import type { MessageInit } from '../api/proto-io.ts';
-import type { Channel } from '../wire/channel.ts';
+import { Maintenance, type MethodDef, Cluster, KV } from '../../api/gen/methods.ts';
+import { Code, errors, RpcError } from '../../api/status.ts';
+import type { MessageInit } from '../../api/proto-io.ts';
+import type { Channel } from '../../wire/channel.ts';
 import { decideRecovery } from './retry.ts';
-import { combineAbortSignals } from './signals.ts';
-import { clientClock } from './timers.ts';
+import { combineAbortSignals } from '../signals.ts';
+import { clientClock } from '../timers.ts';
 
 /** How long a member has to serve a probe before it is compared with the others, ms. */
 const serveTimeoutMs = 1500;

@@ -1,13 +1,13 @@
 // Tests which calls the client retries or fails over, using channels with scripted failures.
 import { describe, expect, it } from 'vitest';
-import * as rpc from '../../../src/api/gen/methods.ts';
-import { KV } from '../../../src/api/gen/methods.ts';
-import { Code, errors, RpcError } from '../../../src/api/status.ts';
-import { FailoverConnection } from '../../../src/client/connection.ts';
-import { EtcdError } from '../../../src/client/errors.ts';
-import { isWriteRequest, decideRecovery, needsLeader } from '../../../src/client/retry.ts';
-import type { Channel } from '../../../src/wire/channel.ts';
-import { sleep } from '../../support/wait.mjs';
+import * as rpc from '../../../../src/api/gen/methods.ts';
+import { KV } from '../../../../src/api/gen/methods.ts';
+import { Code, errors, RpcError } from '../../../../src/api/status.ts';
+import { FailoverConnection } from '../../../../src/client/connection.ts';
+import { EtcdError } from '../../../../src/client/errors.ts';
+import { isWriteRequest, decideRecovery, needsLeader } from '../../../../src/client/failover/retry.ts';
+import type { Channel } from '../../../../src/wire/channel.ts';
+import { sleep } from '../../../support/wait.mjs';
 
 const away = (unsent: boolean): RpcError =>
   new RpcError({ code: Code.Unavailable, message: 'connection error' }, { unsent });

@@ -1,12 +1,12 @@
 /** Retry helpers for operations that must keep waiting during a cluster outage instead of failing. */
-import { Code, type RpcError } from '../api/status.ts';
-import type { CallOptions } from '../wire/channel.ts';
-import { clientClock } from './timers.ts';
-import { sleep } from '../base/sleep.ts';
+import { Code, type RpcError } from '../../api/status.ts';
+import type { CallOptions } from '../../wire/channel.ts';
+import { clientClock } from '../timers.ts';
+import { sleep } from '../../base/sleep.ts';
 import { decideRecovery, mayWriteHaveApplied, retryBackoffMs } from './retry.ts';
-import { reportRetry } from './diagnostics.ts';
+import { reportRetry } from '../diagnostics.ts';
 import { hedgeAttempts } from './hedge.ts';
-import { combineAbortSignals } from './signals.ts';
+import { combineAbortSignals } from '../signals.ts';
 
 /** Pause between attempts during an outage, ms. */
 const retryMs = 500;

@@ -1,14 +1,14 @@
 /** Acts on the failed attempts of unary calls: pauses, discards the token or gives up, as `retry.ts` decides. */
-import { Code, errors, RpcError } from '../api/status.ts';
-import { sleep } from '../base/sleep.ts';
-import { isRefusedStream } from '../wire/client/reset-status.ts';
-import { EtcdError, etcdErrorName, unreachableDeadlineError, unreachableError } from './errors.ts';
+import { Code, errors, RpcError } from '../../api/status.ts';
+import { sleep } from '../../base/sleep.ts';
+import { isRefusedStream } from '../../wire/client/reset-status.ts';
+import { EtcdError, etcdErrorName, unreachableDeadlineError, unreachableError } from '../errors.ts';
 import { decideRecovery, isProxyWithoutMember, originalCode, retryBackoffMs, retryRoundsMax } from './retry.ts';
-import type { CallOptions } from '../wire/channel.ts';
+import type { CallOptions } from '../../wire/channel.ts';
 import type { BalancerEndpoint, EndpointBalancer } from './balancer.ts';
-import type { Authenticator } from './login.ts';
-import type { ClientOptions } from './options.ts';
-import { clientClock } from './timers.ts';
+import type { Authenticator } from '../login.ts';
+import type { ClientOptions } from '../options.ts';
+import { clientClock } from '../timers.ts';
 
 /** How long one attempt waits for any member to have a leader, ms: as long as etcd waits before it times out. */
 const leaderWaitMs = 7000;

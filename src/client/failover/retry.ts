@@ -3,12 +3,12 @@
  * certainly not sent (`unsent`), or the server rejected it. If the outcome of a write is unknown, the caller gets the
  * error and decides whether to retry (guarantee G-KV-16).
  */
-import type { MethodDef } from '../api/gen/methods.ts';
-import { Auth, Cluster, Election, KV, Lease, Lock, Maintenance } from '../api/gen/methods.ts';
-import { Code, RpcError, damagedRowAfterWrite, errors, noConnectionStatus } from '../api/status.ts';
-import { isStaleToken, etcdErrorName } from './errors.ts';
-import { channelClosedStatus } from '../wire/client/channel-options.ts';
-import { shareBetweenCopies } from './cross-copy-state.ts';
+import type { MethodDef } from '../../api/gen/methods.ts';
+import { Auth, Cluster, Election, KV, Lease, Lock, Maintenance } from '../../api/gen/methods.ts';
+import { Code, RpcError, damagedRowAfterWrite, errors, noConnectionStatus } from '../../api/status.ts';
+import { isStaleToken, etcdErrorName } from '../errors.ts';
+import { channelClosedStatus } from '../../wire/client/channel-options.ts';
+import { shareBetweenCopies } from '../cross-copy-state.ts';
 
 /** Rounds over all endpoints before a read fails, as in etcd's client. */
 export const retryRoundsMax = 100;

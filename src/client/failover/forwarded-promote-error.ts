@@ -1,4 +1,4 @@
-import { RpcError, unknownPromoteErrorText } from '../api/status.ts';
+import { RpcError, unknownPromoteErrorText } from '../../api/status.ts';
 
 /**
  * Whether a follower forwarded a learner promotion to the leader and did not recognise the leader's error. With etcd,

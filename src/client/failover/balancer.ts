@@ -2,15 +2,15 @@
  * Balances calls over the endpoints, and avoids those that failed recently. The client connects to all endpoints at
  * once, so that no call waits for an unreachable member while another is available.
  */
-import { Code, errors, RpcError } from '../api/status.ts';
-import type { CallOptions, Channel } from '../wire/channel.ts';
-import { channelClosedStatus, type ChannelOptions, type ChannelTarget } from '../wire/client/channel-options.ts';
-import { type ConnectionChange, connectionDiagnosticsChannel } from './diagnostics.ts';
-import { parseEndpoint, type ChannelFactory, type BalancerPolicy } from './options.ts';
+import { Code, errors, RpcError } from '../../api/status.ts';
+import type { CallOptions, Channel } from '../../wire/channel.ts';
+import { channelClosedStatus, type ChannelOptions, type ChannelTarget } from '../../wire/client/channel-options.ts';
+import { type ConnectionChange, connectionDiagnosticsChannel } from '../diagnostics.ts';
+import { parseEndpoint, type ChannelFactory, type BalancerPolicy } from '../options.ts';
 import { MemberProbe } from './hang-detection.ts';
 import { hedgeAttempts } from './hedge.ts';
-import { waitAtMost } from './timers.ts';
-import { EtcdError } from './errors.ts';
+import { waitAtMost } from '../timers.ts';
+import { EtcdError } from '../errors.ts';
 
 /**
  * An endpoint that failed gets no calls for this long, unless all have failed. The time doubles

@@ -1,15 +1,15 @@
 /** Moves calls and streams away from a member that hangs, using the probes of `hang-detection.ts`. */
-import type { MethodDef } from '../api/gen/methods.ts';
-import type { MessageInit } from '../api/proto-io.ts';
-import { errors, RpcError } from '../api/status.ts';
-import { timerMsMax } from '../base/timer-delay.ts';
+import type { MethodDef } from '../../api/gen/methods.ts';
+import type { MessageInit } from '../../api/proto-io.ts';
+import { errors, RpcError } from '../../api/status.ts';
+import { timerMsMax } from '../../base/timer-delay.ts';
 import { needsLeader } from './retry.ts';
-import { combineAbortSignals } from './signals.ts';
-import type { CallOptions } from '../wire/channel.ts';
+import { combineAbortSignals } from '../signals.ts';
+import type { CallOptions } from '../../wire/channel.ts';
 import type { BalancerEndpoint, EndpointBalancer } from './balancer.ts';
-import type { Authenticator } from './login.ts';
-import type { ClientOptions } from './options.ts';
-import { clientClock } from './timers.ts';
+import type { Authenticator } from '../login.ts';
+import type { ClientOptions } from '../options.ts';
+import { clientClock } from '../timers.ts';
 
 /** The interval at which a member is probed while a call waits for it, ms. */
 const callProbeMs = 1000;
