@@ -30,8 +30,8 @@ const pagePlugin = {
 const wsPlugin = {
   name: 'ws',
   setup(b) {
-    b.onLoad({ filter: /\/wire\/websocket-frames\.ts$/ }, ({ path }) => {
-      const source = readFileSync(path, 'utf8').replace("from 'ws'", "from '../../node_modules/ws/wrapper.mjs'");
+    b.onLoad({ filter: /\/wire\/http\/websocket-frames\.ts$/ }, ({ path }) => {
+      const source = readFileSync(path, 'utf8').replace("from 'ws'", "from '../../../node_modules/ws/wrapper.mjs'");
       return { loader: 'ts', contents: `// @ts-nocheck\n${source}` };
     });
   },

@@ -13,7 +13,13 @@ import type { ConnectionLoad, CallMetadata, CallPeerInfo } from './call.ts';
 import type { CallOptions, Channel, ClientStream } from './channel.ts';
 import { canceledStatus, channelClosedStatus } from './client/channel-options.ts';
 import { defaultWireLimits } from './server/limits.ts';
-import { type CallTransport, GrpcRequestHead, GrpcServer, type GrpcServerOptions, ServerCall } from './server/server-call.ts';
+import {
+  type CallTransport,
+  GrpcRequestHead,
+  GrpcServer,
+  type GrpcServerOptions,
+  ServerCall,
+} from './server/server-call.ts';
 
 export interface InProcessOptions extends Omit<GrpcServerOptions, 'limits'> {
   /** The caller as handlers see it. */

@@ -8,7 +8,12 @@ import type { CallPeerInfo } from '../call.ts';
 import type { HttpHandler, HttpHeaders, HttpRequest, HttpResponse, UpgradeHandler } from './http.ts';
 import { plainTextContentType, sendHttpResponse } from './http-responses.ts';
 import type { WireLimits } from '../server/limits.ts';
-import { createStalledReaderCheck, type IncomingBody, isBodyOverdue, recordBodyProgress } from '../server/transfer-limits.ts';
+import {
+  createStalledReaderCheck,
+  type IncomingBody,
+  isBodyOverdue,
+  recordBodyProgress,
+} from '../server/transfer-limits.ts';
 
 export interface Http1Options {
   readonly limits: WireLimits;

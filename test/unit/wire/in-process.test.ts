@@ -6,7 +6,11 @@ import { Code, errors, RpcError, type Status } from '../../../src/api/status.ts'
 import type { CallTracer } from '../../../src/base/trace.ts';
 import { Client } from '../../../src/client/client.ts';
 import { GrpcHandlerTable, type StreamCall, type UnaryCall } from '../../../src/wire/call.ts';
-import { canceledStatus, channelClosedStatus, deadlineExceededStatus } from '../../../src/wire/client/channel-options.ts';
+import {
+  canceledStatus,
+  channelClosedStatus,
+  deadlineExceededStatus,
+} from '../../../src/wire/client/channel-options.ts';
 import { InProcessChannel, type InProcessOptions } from '../../../src/wire/in-process.ts';
 import type { GrpcCallObserver } from '../../../src/wire/server/observer.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
