@@ -19,7 +19,7 @@ const files = {
   'test/unit/lease/lessor-expiry.test.ts': '',
   'test/unit/lease/lessors.test.ts': '',
   'test/integration/wire/port.test.ts': "import { a } from '../../../src/host/workers.ts';",
-  'test/integration/wire/server/listener.test.ts': "import { a } from '../../support/cluster.ts';",
+  'test/integration/wire/server/listener.test.ts': "import { a } from '../../../support/cluster.ts';",
   'test/support/cluster.ts': "import { b } from './member.ts';",
   'test/support/member.ts': "import { a } from './cluster.ts'; spawn('bin/tsetcd');",
   'test/system/drill.test.ts': '',
