@@ -1,5 +1,6 @@
 // Tests how `du`, `tree` and `top` group the keys of Patroni and JuiceFS on a terminal.
 import { beforeAll, expect, it } from 'vitest';
+import { op } from '../../../../src/client/index.ts';
 import { CliFixture } from '../../../support/command-line.ts';
 
 let cli: CliFixture;
@@ -23,6 +24,24 @@ it('`du` shows one row for each application', async () => {
     '64 total',
   ]);
 });
+
+it('`du` keeps a key and its history in one row beside very many keys', async () => {
+  const large = await CliFixture.open({ 'max-txn-ops': 4000 });
+  await large.put({ 'config.json': '{}' });
+  for (let batch = 0; batch < 26; batch++) {
+    const puts = Array.from({ length: 4000 }, (_, i) => op.put(`user:${batch * 4000 + i}`, ''));
+    await large.member.client
+      .txn()
+      .then(...puts)
+      .commit();
+  }
+  const rows = (await large.ok(['du', '--no-pager'], { terminal: true })).trimEnd().split('\n').slice(1);
+  expect(rows.map((row) => row.split(/ +/).slice(-2).join(' '))).toEqual([
+    '104000 user:…',
+    '1 config.json',
+    '104001 total',
+  ]);
+}, 60_000);
 
 it('`tree` folds the keys of JuiceFS', async () => {
   expect(await show('tree')).toEqual([
