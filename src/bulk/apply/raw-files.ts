@@ -1,7 +1,7 @@
 /** `--format raw`: the bytes of a file are a value, and its path is the key. */
 import { basename, relative, sep } from 'node:path';
 import { argumentToBytes } from '../../base/text/quote.ts';
-import { readInputBytes } from '../formats/input-text.ts';
+import { invalidInputError, readInputBytes } from '../formats/input-text.ts';
 import type { DesiredKeyValue } from './desired-keys.ts';
 import { listInputFiles, visibleNames } from './input-files.ts';
 
@@ -21,5 +21,9 @@ export const listRawFiles = (given: string): RawFile[] =>
 /** @throws OperationError */
 export async function* readRawFile(name: string, key: Uint8Array): AsyncGenerator<DesiredKeyValue> {
   const location = name === '-' ? 'standard input' : name;
-  yield { key, value: readInputBytes(name), lease: 0n, ttlSeconds: 0, location };
+  const value = readInputBytes(name);
+  // A command that fails before a pipe leaves it empty.
+  if (name === '-' && value.length === 0)
+    throw invalidInputError("standard input is empty; to store an empty value, use `put KEY ''`", 'emptyFile');
+  yield { key, value, lease: 0n, ttlSeconds: 0, location };
 }

@@ -24,6 +24,9 @@ beforeAll(async () => {
     'site/.env': 'A=1',
     'site/.env.d/a': '1',
     'hidden/.git/HEAD': 'main',
+    'base/page[0]': 'a',
+    'base/page[1]': 'b',
+    'over/page[1]': 'c',
     binary,
   };
   for (const [name, content] of Object.entries(files)) {
@@ -39,6 +42,11 @@ describe('--format raw', () => {
     expect(await run('apply -f site/ --format raw --to s/ --prune s/')).toMatchObject({ code: 0, stderr: '' });
     expect(await cli.pairs('')).toEqual({ 's/a.properties': 'x old: 1\r\n', 's/deep/empty': '' });
     expect(await run('diff -f site --format raw --to s/')).toMatchObject({ code: 0, stdout: '' });
+  });
+
+  it('lets a layer override only the files with the same path', async () => {
+    expect(await run('apply -f base -f over --layer --format raw --to s/')).toMatchObject({ code: 0, stderr: '' });
+    expect(await cli.pairs('')).toEqual({ 's/page[0]': 'a', 's/page[1]': 'c' });
   });
 
   it('stores the exact bytes of a named file under its name', async () => {
@@ -80,6 +88,7 @@ it.each([
   ['apply -f binary --format raw --flatten', 128, 'conflictingFlags'],
   ['apply -f binary --format raw --to k', 128, 'openPrefix'],
   ['apply -f - --format raw --to k/', 128, 'unnamedRawInput'],
+  ['apply -f - --format raw --one --to k', 3, 'emptyFile'],
   ['apply -f hidden --format raw --to k/', 3, 'noInputFiles'],
   ['apply -f flat.json --one --to k', 3, 'notTheOneKey'],
   ['diff k -f flat.json --one', 128, 'nothingToCompare'],
