@@ -4,6 +4,7 @@ import { OperationError } from '../base/operation-error.ts';
 const controlsByFlag: readonly (readonly [string, string])[] = [
   ['choose a parser with --format', 'choose a parser under Format'],
   ['pass --flatten to `import` or `apply`', 'select Flatten'],
+  ['; to store the file as one value, use `apply --format raw --one --to KEY`', ''],
   ['to YAML for --flatten', 'to YAML and select Flatten'],
 ];
 

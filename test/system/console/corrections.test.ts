@@ -67,7 +67,7 @@ describe.skipIf(browserPath === undefined)('the console', () => {
       await press(dialog, 'Preview');
     };
     await preview('nested.json', '{"db": {"host": "h", "port": 1}}');
-    await dialog.getByText('select Flatten').waitFor();
+    expect(await dialog.getByText('select Flatten').textContent()).not.toContain('--');
     await preview('app.env', 'PORT=8080 # web port\n');
     await dialog.getByText('choose a parser under Format').waitFor();
     await dialog.getByLabel('Format').selectOption('dotenv');
