@@ -2,7 +2,7 @@
 // Runs the workloads of workloads.mjs against the reference etcd and tsetcd (and ZooKeeper, for `peers`), in alternating
 // rounds, with the same load generators and disk. Prints the median and range of each metric and of its ratio to etcd.
 // Each `--baseline [NAME=]PROGRAM` adds the members of another build's `bin/tsetcd` or executable, and the ratio to them.
-// `--loads NAME,…` selects among the loads of `secure`.
+// `--loads NAME,…` selects among the loads of `secure`, or the jobs of `breadth` by a part of their name.
 import { execFileSync } from 'node:child_process';
 import { existsSync, writeFileSync } from 'node:fs';
 import { cpus, loadavg, tmpdir, totalmem } from 'node:os';

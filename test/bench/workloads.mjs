@@ -4,6 +4,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { sleep } from '../support/wait.mjs';
 import { authChange } from './auth-change.mjs';
+import { breadth } from './breadth/breadth.mjs';
 import { catchUp } from './catch-up.mjs';
 import { controlPlane } from './control-plane.mjs';
 import { largeStore } from './large-store.mjs';
@@ -195,6 +196,7 @@ export function workloadsFor(count) {
     secure: secure(count),
     'put-cost': putCost(count),
     'auth-change': authChange(count),
+    breadth: breadth(count),
     ...controlPlane(count),
     ...muchAtOnce(count),
     ...catchUp(count),
