@@ -52,10 +52,11 @@ function choosePermission(denial: DeniedCall, all: readonly DeniedCall[]): strin
 
 function listCommands(denial: DeniedCall, permission: string, formatCommand: CommandFormatter): string[] {
   const { user, userExists, nameTruncated } = denial;
-  const role = denial.role || user;
+  // A role with the user's own name may exist already, and grant much more.
+  const role = denial.role || `only-${user}`;
   const range = toRangeArguments(denial);
   // A certificate may name a user `root` that does not exist, who must not be offered that role.
-  if (range === undefined || nameTruncated || role === 'root' || `${user}${role}`.includes('\0')) return [];
+  if (range === undefined || nameTruncated || (denial.role || user) === 'root' || `${user}${role}`.includes('\0')) return [];
   const line = (command: string, args: readonly string[], flags: readonly string[] = []): string => {
     const words = args.map((arg) => quoteShellArgument(arg));
     const hasDash = args.some((arg) => arg.startsWith('-'));

@@ -91,10 +91,12 @@ it('a suggested write permission keeps the read permission, and goes to the leas
 
 it('the suggested commands allow a lock to a user without a role, also under another lease', async () => {
   await addUser('locker', []);
+  await root.call(Auth.roleAdd, { name: 'locker' });
   const lock = (): Promise<string> => bash('tsetcd lock jobs -- echo held', 'locker');
   await expect(lock()).rejects.toThrow('permission denied');
   await allow('locker');
   expect(await lock()).toBe('held\n');
+  expect((await root.call(Auth.userGet, { name: 'locker' })).roles).toEqual(['only-locker']);
 });
 
 it('names the key of a lease that denies a call, and suggests nothing for an administrative call', async () => {
