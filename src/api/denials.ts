@@ -56,7 +56,8 @@ function listCommands(denial: DeniedCall, permission: string, formatCommand: Com
   const role = denial.role || `only-${user}`;
   const range = toRangeArguments(denial);
   // A certificate may name a user `root` that does not exist, who must not be offered that role.
-  if (range === undefined || nameTruncated || (denial.role || user) === 'root' || `${user}${role}`.includes('\0')) return [];
+  if (range === undefined || nameTruncated || (denial.role || user) === 'root' || `${user}${role}`.includes('\0'))
+    return [];
   const line = (command: string, args: readonly string[], flags: readonly string[] = []): string => {
     const words = args.map((arg) => quoteShellArgument(arg));
     const hasDash = args.some((arg) => arg.startsWith('-'));

@@ -16,7 +16,18 @@ const pair = former.issue('member', { san: 'IP:127.0.0.1' });
 writeFileSync(`${dir}/extensions`, 'basicConstraints=critical,CA:TRUE\n');
 const extensions = ['-clrext', '-extfile', `${dir}/extensions`];
 const crossSign = (subject: TestCA, by: TestCA): Buffer =>
-  execFileSync('openssl', ['x509', '-in', subject.ca, '-CA', by.ca, '-CAkey', `${by.dir}/ca.key`, '-set_serial', '7', ...extensions]);
+  execFileSync('openssl', [
+    'x509',
+    '-in',
+    subject.ca,
+    '-CA',
+    by.ca,
+    '-CAkey',
+    `${by.dir}/ca.key`,
+    '-set_serial',
+    '7',
+    ...extensions,
+  ]);
 const bundle = `${dir}/bundle.pem`;
 writeFileSync(
   bundle,

@@ -93,7 +93,7 @@ it('createPeerNetwork serves its member until closed, then releases timers and t
     );
   ask();
   expect(reported).toEqual(['2 90', undefined]);
-  // Begin a snapshot transfer, which starts a disk thread.
+  // Begin a snapshot transfer, which starts a disk thread beside that of the absence log.
   const headers = new Map(
     Object.entries(peerIdentityHeaders({ ...transport.own, memberId: 2n })).map(([name, value]) => [
       name.toLowerCase(),
@@ -101,7 +101,7 @@ it('createPeerNetwork serves its member until closed, then releases timers and t
     ]),
   );
   side.handler({ method: 'POST', path: '/raft/snapshot', headers } as unknown as HttpRequest, {} as HttpResponse);
-  expect(threads).toBe(1);
+  expect(threads).toBe(2);
   fence.close();
   side.close();
   expect([transport.receive(message), clock.step(), threads]).toEqual([raftNotRunningMessage, false, 0]);

@@ -50,7 +50,7 @@ it('a Range with a limit of up to 500 keys overtakes queued larger ones', async 
   await until(() => large.answered);
 });
 
-it('a Txn on a congested connection waits if either branch reads more than single keys', async () => {
+it('a Txn on a congested connection waits, since even a single value may be large', async () => {
   const services = new ServicesFixture();
   const slow = { largeReads: 0, congested: true };
   const txn = (rangeEnd: string, branch: 'success' | 'failure'): { answered: boolean } => {
@@ -60,7 +60,7 @@ it('a Txn on a congested connection waits if either branch reads more than singl
   const ranges = [txn('b', 'success'), txn('b', 'failure')];
   const single = [txn('', 'success'), txn('', 'failure')];
   await new Promise((resolve) => setImmediate(resolve));
-  expect([...ranges, ...single].map((call) => call.answered)).toEqual([false, false, true, true]);
+  expect([...ranges, ...single].map((call) => call.answered)).toEqual([false, false, false, false]);
   slow.congested = false;
-  await until(() => ranges.every((call) => call.answered));
+  await until(() => [...ranges, ...single].every((call) => call.answered));
 });

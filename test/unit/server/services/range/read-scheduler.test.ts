@@ -1,5 +1,5 @@
 // Tests the scheduling of unbounded ranges: they are limited per connection, wait while it is congested, and never
-// delay small reads.
+// delay other connections' small reads.
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import {
   RangeRequest,
@@ -126,10 +126,11 @@ describe('scheduling of unbounded ranges', { timeout: 60_000 }, () => {
     const waiting = [ask(lane, everything), ask(lane, everything)];
     const others = ask(new Connection(), everything);
     const single = ask(lane, { key: utf8Bytes('k7') });
-    await until(() => others.over && single.over);
-    expect(waiting.map((c) => c.over)).toEqual([false, false]);
+    await until(() => others.over);
+    // A single value may be large too.
+    expect([...waiting, single].map((c) => c.over)).toEqual([false, false, false]);
     lane.congested = false;
-    await until(() => waiting.every((c) => c.over));
+    await until(() => [...waiting, single].every((c) => c.over));
     for (const call of waiting) expect(call.answer?.count).toBe(rows);
   });
 
