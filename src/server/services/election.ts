@@ -95,7 +95,7 @@ async function observe(
       if (!scope.call.send(response) && !scope.over) await new Promise<void>((resolve) => (drained = resolve));
   } catch (error) {
     if (toUnknownStatus(error) === errors.stopped) scope.fail(errors.stopped);
-    // An observer that has lost its access is told why.
+    // An observer that has lost its access gets the permission error.
     else if (error instanceof RpcError && (auth.enabled !== wasEnabled || auth.revision !== authRevision))
       scope.fail(error.status);
   }

@@ -11,7 +11,7 @@ import { scratch } from '../../../support/member.ts';
 import { until } from '../../../support/wait.mjs';
 
 const temp = scratch();
-const authority = new TestCA(join(temp.dir, 'ca'));
+const testCa = new TestCA(join(temp.dir, 'ca'));
 let server: Server;
 /** `paths` lists the server's requests. `connections` and `ended` count its opened and closed connections. */
 let paths: string[];
@@ -19,7 +19,7 @@ let connections: number;
 let ended: number;
 
 beforeAll(async () => {
-  const { cert, key } = authority.issue('peer', { san: 'IP:127.0.0.1' });
+  const { cert, key } = testCa.issue('peer', { san: 'IP:127.0.0.1' });
   server = createServer({ cert: readFileSync(cert), key: readFileSync(key) }, (request, response) => {
     paths.push(request.url ?? '');
     response.end('here');
@@ -73,7 +73,7 @@ it('PeerClient reuses its TLS connection to a verified server', async () => {
 it('PeerClient without TLS files does not have Node read the chain, which never ends with cross-signed CAs', async () => {
   onTestFinished(() => void vi.restoreAllMocks());
   // Stands in for the system's CAs.
-  const trusted = tls.createSecureContext({ ca: readFileSync(authority.ca) });
+  const trusted = tls.createSecureContext({ ca: readFileSync(testCa.ca) });
   vi.spyOn(tls, 'createSecureContext').mockReturnValue(trusted);
   const read = vi.spyOn(tls.TLSSocket.prototype, 'getPeerCertificate');
   const urls = [`https://127.0.0.1:${(server.address() as AddressInfo).port}`];
