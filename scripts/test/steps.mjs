@@ -1,7 +1,6 @@
 // Runs shell commands as the steps of a test run, and adds up their summary lines.
 import { spawn } from 'node:child_process';
 
-export const rerunsHeading = 'Passed only in a second run:';
 export const failuresHeading = 'Failed:';
 
 /** Prints a list of a summary, unless it is empty. */
@@ -38,7 +37,6 @@ export function runStep(command, { buffered = false, argv } = {}) {
       resolve({
         command,
         seconds,
-        reruns: parseNames(rerunsHeading, output),
         failures: parseNames(failuresHeading, output),
         passed: Number(passed),
         failed: Math.max(Number(failed), status === 0 ? 0 : 1),
@@ -48,15 +46,11 @@ export function runStep(command, { buffered = false, argv } = {}) {
   );
 }
 
-/** Prints each step's time, the tests that were rerun or failed, and the total. Then exits. */
+/** Prints each step's time, the tests that failed, and the total. Then exits. */
 export function finishSteps(results) {
   const formatStep = ({ command, seconds, failed }) =>
     `${String(seconds).padStart(5)} s  ${failed > 0 ? 'FAILED' : 'ok    '}  ${command}`;
   printNames('Steps:', results.map(formatStep));
-  printNames(
-    rerunsHeading,
-    results.flatMap(({ reruns = [] }) => reruns),
-  );
   printNames(
     failuresHeading,
     results.flatMap(({ failures = [] }) => failures),

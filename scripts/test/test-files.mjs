@@ -9,8 +9,6 @@ export const testTags = {
   slow: 'A system test file that takes minutes, which `.ci/run` leaves out.',
   short: 'A test in a slow file that `.ci/run` runs, since it guards against lost data.',
   long: 'A file with long forms behind TSETCD_FULL, which `npm run test:long` runs.',
-  rerun:
-    'A system test file that CI may run again after a failure. It checks no guarantee about data, locks or access.',
   first: 'Starts before the other files. Started last, it would still run when everything else is done.',
   'windows-disk': 'A crash test that runs a second time, on disks with the rules of Windows.',
   'builtin-transport': 'A client test that opens connections. It runs a second time, on the builtin transport.',

@@ -6,7 +6,7 @@ import { Writable } from 'node:stream';
 import { startVitest } from 'vitest/node';
 import { alwaysRun, changedFlag, listChangedFiles } from './changed-files.mjs';
 import { reportFileTimes } from './file-times.mjs';
-import { failuresHeading, printNames, rerunsHeading } from './steps.mjs';
+import { failuresHeading, printNames } from './steps.mjs';
 import { listTestFiles } from './test-files.mjs';
 
 const unit = ['test/tidy.test.ts', 'test/unit/', 'test/datadriven/', 'test/smoke/'];
@@ -33,8 +33,6 @@ const tiers = {
   },
   '--system-slow': { paths: findSystemFiles(({ tags }) => tags.includes('slow')), maxWorkers: cores + 1 },
 };
-/** If more files than this fail, the failures are not flaky, and the files are not rerun. */
-const rerunFilesMax = 12;
 const recentChunksMax = 1000;
 
 /** @param args  the flags of `tiers`, parts of paths, or `--changed[=COMMIT]` alone. Default: `--unit`. */
@@ -43,10 +41,8 @@ export async function runTests(args) {
   // Vitest does not pass Node options on to its projects, so vitest.config.ts reads this variable.
   if (hasLargeHeap) process.env.TSETCD_TEST_HEAP = 'large';
   const files = await run(paths, { maxWorkers: cores, ...options });
-  const reruns = await rerunFailedSystemTests(files, options.tagsFilter);
 
   reportFileTimes([...files.values()]);
-  printNames(rerunsHeading, reruns);
   const failures = [...files.values()].flatMap((f) => f.failures);
   printNames(failuresHeading, failures);
   const [passed, skipped] = ['passed', 'skipped'].map((state) =>
@@ -70,25 +66,7 @@ function selectFiles(arg) {
   process.exit(2);
 }
 
-/**
- * On CI, failed system test files are rerun once, alone, if all of them have the tag `rerun`. Any other failure may be a
- * broken guarantee, and is final. Updates `files`, and returns the names of the tests that passed only on the rerun.
- */
-async function rerunFailedSystemTests(files, tagsFilter) {
-  const failed = [...files].filter(([, f]) => f.failures.length > 0).map(([file]) => file);
-  if (process.env.CI !== 'true' || failed.length === 0 || failed.length > rerunFilesMax) return [];
-  const allowed = findSystemFiles(({ tags }) => tags.includes('rerun'));
-  if (!failed.every((file) => allowed.includes(file))) return [];
-  console.log(`\nRunning once more, alone: ${failed.join(' ')}`);
-  const recovered = [];
-  for (const [file, second] of await run(failed, { maxWorkers: 1, fileParallelism: false, tagsFilter })) {
-    recovered.push(...(files.get(file)?.failures ?? []).filter((name) => !second.failures.includes(name)));
-    files.set(file, second);
-  }
-  return recovered;
-}
-
-/** Runs test files once. Returns the results by path. */
+/** Runs test files. Returns the results by path. */
 async function run(filters, options) {
   const reporter = new QuietReporter();
   const settings = { run: true, watch: false, passWithNoTests: false, reporters: [reporter], ...options };

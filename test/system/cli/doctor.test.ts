@@ -1,7 +1,6 @@
 // Tests `doctor` against real members with injected faults, and against mock members.
 // @module-tag slow
 // @module-tag first
-// @module-tag rerun
 import { createServer as createHttpServer } from 'node:http';
 import { createServer, type AddressInfo, type Server } from 'node:net';
 import { dirname } from 'node:path';

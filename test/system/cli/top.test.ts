@@ -1,5 +1,4 @@
 // Tests `tsetcd top`: one-off output for scripts and pipes, and the live view on a terminal.
-// @module-tag rerun
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect, rpc } from '../../../src/client/index.ts';
 import {

@@ -1,6 +1,5 @@
 // Runs third-party tools against our HTTP/2 server: h2spec's 145 cases, nghttp, h2load, curl, and etcd's load generator
 // (grpc-go).
-// @module-tag rerun
 import { execFile } from 'node:child_process';
 import { writeFileSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

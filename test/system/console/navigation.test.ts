@@ -1,5 +1,4 @@
 // Tests that the console preserves the keyboard cursor, the focus and unsaved input.
-// @module-tag rerun
 import type { Page } from 'playwright-core';
 import { afterEach, describe, expect, it } from 'vitest';
 import { browserPath, row } from './browser.ts';

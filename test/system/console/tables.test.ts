@@ -2,7 +2,6 @@
 // TSETCD_FULL=1 fills the large table with 100,000 keys.
 // @module-tag slow
 // @module-tag long
-// @module-tag rerun
 import { mkdirSync, writeFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';

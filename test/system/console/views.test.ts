@@ -1,5 +1,4 @@
 // Tests the console's views during an outage, in both themes, on a small screen and for screen readers.
-// @module-tag rerun
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, rpc } from '../../../src/client/index.ts';

@@ -1,5 +1,4 @@
 // Tests that each rule of docs/guides/alerts.md is silent for a healthy member, and fires on the failure it describes.
-// @module-tag rerun
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';

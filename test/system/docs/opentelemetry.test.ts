@@ -1,5 +1,4 @@
 // Tests the manual's OpenTelemetry example. It never unsubscribes, so it runs in a separate process.
-// @module-tag rerun
 import { SpanStatusCode, type Tracer } from '@opentelemetry/api';
 import { expect, it, onTestFinished } from 'vitest';
 import { traceCalls } from '../../../examples/opentelemetry.ts';

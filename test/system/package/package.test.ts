@@ -1,7 +1,6 @@
 // Packs the npm package, installs it in an empty project, and compiles and runs a program against it. Also tests that a
 // fresh clone starts with one command.
 // @module-tag first
-// @module-tag rerun
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import {
   cpSync,

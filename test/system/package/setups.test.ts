@@ -2,7 +2,6 @@
 // TSETCD_FULL=1 adds the slower setups. With TSETCD_PROGRAM, the package is that of the program's built checkout.
 // @module-tag slow
 // @module-tag long
-// @module-tag rerun
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, existsSync, mkdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';

@@ -1,5 +1,4 @@
 // Tests how a member appears in the Linux process table, and how it handles SIGHUP.
-// @module-tag rerun
 import { execFileSync, spawn } from 'node:child_process';
 import { readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';

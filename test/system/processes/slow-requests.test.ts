@@ -1,6 +1,5 @@
 // Tests that slow requests are logged with the same fields and counts as in etcd 3.7.1, except that keys are replaced
 // by their lengths.
-// @module-tag rerun
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect, rpc, type Client } from '../../../src/client/index.ts';
 import { utf8Bytes } from '../../../src/base/bytes.ts';

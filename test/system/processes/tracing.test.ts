@@ -1,5 +1,4 @@
 // Tests the trace spans that a member exports to a mock collector, and its behaviour when the collector fails.
-// @module-tag rerun
 import { createServer, type Server } from 'node:net';
 import { afterEach, expect, it } from 'vitest';
 import { KV, Lease, Watch } from '../../../src/api/gen/methods.ts';

@@ -15,7 +15,7 @@ const isLong = process.env['TSETCD_FULL'] === '1';
 
 it(
   `${count} drills of random failures and operator mistakes find no violation (seed ${first})`,
-  { timeout: count * 60_000, retry: 0 },
+  { timeout: count * 60_000 },
   async () => {
     const faults: string[] = [];
     const onResult = ({ seed, fault, steps, doubtful = [] }: DrillResult): void => {

@@ -1,4 +1,3 @@
-// @module-tag rerun
 import { execFileSync, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';

@@ -1,5 +1,4 @@
 // Completes keys in real shells.
-// @module-tag rerun
 import { spawnSync } from 'node:child_process';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { converse, startTerminalFixture } from './fixture.ts';

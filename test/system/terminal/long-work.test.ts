@@ -1,5 +1,4 @@
 // Runs every command that can take long on a terminal, and interrupts it.
-// @module-tag rerun
 import { createServer } from 'node:net';
 import { op } from '../../../src/client/index.ts';
 import { findTrait } from '../../../src/commands/cli/spec.ts';

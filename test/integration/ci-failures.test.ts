@@ -2,12 +2,12 @@
 import { spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, it } from 'vitest';
-import { listTestFiles, testTags } from '../../scripts/test/test-files.mjs';
+import { expect, it } from 'vitest';
+import { testTags } from '../../scripts/test/test-files.mjs';
 import { repoRoot } from '../support/member.ts';
 import { scratch } from '../support/scratch.ts';
 
-function runSystemStage(tag: string) {
+function runSystemStage() {
   const { dir } = scratch();
   for (const path of ['scripts', 'package.json']) cpSync(join(repoRoot, path), join(dir, path), { recursive: true });
   symlinkSync(join(repoRoot, 'node_modules'), join(dir, 'node_modules'), 'junction');
@@ -15,9 +15,7 @@ function runSystemStage(tag: string) {
   const tags = Object.keys(testTags).map((name) => ({ name }));
   const files = {
     'vitest.config.mjs': `export default ${JSON.stringify({ test: { tags, cache: false } })};`,
-    // Vitest would take the whole comment for a tag of this file.
-    'test/system/once.test.ts': `// @${'module-tag'} ${tag}
-      import { mkdirSync } from 'node:fs';
+    'test/system/once.test.ts': `import { mkdirSync } from 'node:fs';
       import { expect, it } from 'vitest';
       it('has run before', () => expect(mkdirSync('marker', { recursive: true })).toBeUndefined());`,
     'stage.mjs': `import { runTests } from './scripts/test/tiers.mjs';
@@ -31,27 +29,9 @@ function runSystemStage(tag: string) {
   return { status, summary: stdout.split('\nSteps:\n').at(-1).replace(/\d+ s/, 'N s').split(/\s+/).join(' ').trim() };
 }
 
-describe('a system test that fails only once', () => {
-  const name = 'test/system/once.test.ts > has run before';
-
-  it('fails CI', () => {
-    expect(runSystemStage('long')).toEqual({
-      status: 1,
-      summary: `N s FAILED node stage.mjs Failed: ${name} 0 passed, 1 failed`,
-    });
+it('a system test that fails only once fails CI, and is named in the final summary', () => {
+  expect(runSystemStage()).toEqual({
+    status: 1,
+    summary: 'N s FAILED node stage.mjs Failed: test/system/once.test.ts > has run before 0 passed, 1 failed',
   });
-
-  it('is named in the final summary if its file may be rerun', () => {
-    expect(runSystemStage('rerun')).toEqual({
-      status: 0,
-      summary: `N s ok node stage.mjs Passed only in a second run: ${name} 1 passed, 0 failed`,
-    });
-  });
-});
-
-it('no test of robustness, security, storage or backups has the tag rerun', () => {
-  const rerun = listTestFiles('test').filter(({ tags }) => tags.includes('rerun'));
-  expect(rerun.map(({ path }) => path).join()).not.toMatch(
-    /robustness|security|store|etcd|kubernetes|backup|auth|durab/,
-  );
 });
