@@ -8,6 +8,8 @@ export interface RewriteCandidate {
   readonly first: number;
   readonly last: number;
   readonly sealed: boolean;
+  /** Whether the file was never rewritten. */
+  readonly original: boolean;
   /** The size of the segment's content, in bytes. */
   readonly end: number;
   /** The total size of the segment's rows. A rewrite drops the other records, such as commits and bucket images. */
@@ -36,7 +38,7 @@ const deadShareOfAll = 0.1;
 const deadSegments = 16;
 /** A segment with fewer dead bytes than this fraction of the segment size is never rewritten. */
 const minShare = 1 / 64;
-/** Far more than the framing of a rewritten segment, which must not be rewritten for ever. */
+/** From this size on, the records other than rows are worth a rewrite. */
 const otherRecords = { shareMin: 3 / 4, bytesMin: 1024 * 1024 };
 /** This many adjacent small files are merged into one, even if none of them alone is worth a rewrite. */
 const smallFiles = 8;
@@ -139,9 +141,12 @@ export function rewriteMarginBytes(copyBytes: number, segmentBytes: number): num
   return Math.min(scaled, segmentBytes * margin.segmentShareMax);
 }
 
-/** The dead rows of a segment. If it consists mostly of other records, such as replaced roles, those count too. */
-export function obsoleteBytes(f: Pick<RewriteCandidate, 'end' | 'rowBytes' | 'deadBytes'>): number {
-  const otherBytes = f.end - f.rowBytes;
+/**
+ * The dead rows of a segment. If it consists mostly of other records, such as replaced roles, those count too. The
+ * other records of a rewritten file are kill records, which another rewrite may have to keep as well.
+ */
+export function obsoleteBytes(f: RewriteCandidate): number {
+  const otherBytes = f.original ? f.end - f.rowBytes : 0;
   return f.deadBytes + (otherBytes >= Math.max(otherRecords.bytesMin, otherRecords.shareMin * f.end) ? otherBytes : 0);
 }
 

@@ -9,7 +9,15 @@ import {
 const segmentBytes = 6400;
 /** Describes segments from [total bytes, reclaimable bytes] pairs. */
 const files = (...sizes: readonly (readonly [end: number, dead: number])[]): RewriteCandidate[] =>
-  sizes.map(([end, deadBytes], i) => ({ first: i + 1, last: i + 1, sealed: true, end, rowBytes: end, deadBytes }));
+  sizes.map(([end, deadBytes], i) => ({
+    first: i + 1,
+    last: i + 1,
+    sealed: true,
+    original: true,
+    end,
+    rowBytes: end,
+    deadBytes,
+  }));
 /** Returns the segment numbers in each planned rewrite group. */
 const groupsOf = (list: readonly RewriteCandidate[], share = 0.5, before = Infinity): number[][] =>
   planRewriteGroups(list, { segmentBytes, share, before }, () => false).map((group) => group.map((f) => f.first));

@@ -11,7 +11,7 @@ const segmentBytes = 6400;
 let next = 1;
 const file = (end: number, deadBytes: number, more: Partial<RewriteCandidate> = {}): RewriteCandidate => {
   const first = next++;
-  return { first, last: first, sealed: true, end: end + 100, rowBytes: end, deadBytes, ...more };
+  return { first, last: first, sealed: true, original: true, end: end + 100, rowBytes: end, deadBytes, ...more };
 };
 const limits = { segmentBytes, share: 0.5, before: Infinity };
 const none = (): boolean => false;
@@ -36,6 +36,7 @@ describe('planRewriteGroups', () => {
     const plan = (one: RewriteCandidate) => planRewriteGroups([one], { ...limits, segmentBytes: size }, none);
     expect(plan(file(size, 0, { rowBytes: 1000 }))).toHaveLength(1);
     expect(plan(file(1000, 0))).toEqual([]);
+    expect(plan(file(size, 0, { rowBytes: 1000, original: false }))).toEqual([]);
     expect(plan(file(size, 0, { rowBytes: size / 2 }))).toEqual([]);
   });
 
