@@ -1,4 +1,5 @@
-// Tests how tables are fitted to the width of the terminal.
+// Tests how tables are fitted to the width of the terminal, and that long tables look like short ones.
+import Table from 'cli-table3';
 import { expect, it } from 'vitest';
 import { renderBoxTable, renderFittedBoxTable } from '../../../../src/commands/printers/box-table.ts';
 
@@ -27,4 +28,23 @@ it('renderFittedBoxTable drops columns, transposes or splits a table that is too
   const apart = renderFittedBoxTable(many, long, 30);
   expect(width(apart)).toBeLessThanOrEqual(30);
   expect(apart.match(/ENDPOINT/g)).toHaveLength(2);
+});
+
+const plainCells = ['', 'a', 'two words', '"quoted"', '-'.repeat(30)];
+const otherCells = ['日本語', 'e\u0301', '👍🏽', 'one\ntwo lines\n.', '\u001b[31mred', '│┬', 'a\tb'];
+
+it.each([
+  { align: 'left', count: 200, cells: plainCells },
+  { align: 'right', count: 200, cells: [...plainCells, ...otherCells] },
+  { align: 'left', count: 1100, cells: otherCells },
+] as const)('renderBoxTable draws $count rows, aligned $align, as the library does', ({ align, count, cells }) => {
+  const long = Array.from({ length: count }, (_, i) => [cells[i % cells.length], cells[(i >> 2) % cells.length]]);
+  long.push(['語'.repeat(20), ''], ['', 'x'.repeat(41)]);
+  const table = new Table({
+    head: ['KEY', 'VALUE'].map((content) => ({ content, hAlign: 'center' })),
+    colAligns: [align, align],
+    style: { head: [], border: [], compact: true },
+  });
+  table.push(...long);
+  expect(renderBoxTable(['key', 'value'], long, { align })).toBe(`${table.toString()}\n`);
 });
