@@ -25,8 +25,9 @@ export function isValidUtf8(b: Uint8Array): boolean {
  * begins with a quote and could be mistaken for quoted text.
  */
 export function quoteIfUnprintable(bytes: Uint8Array): string {
-  const quoted = quote(bytes);
   const text = bytesToArgument(bytes);
+  if (!/^"|[^ -~]/.test(text)) return text;
+  const quoted = quote(bytes);
   return !text.startsWith('"') && quoted.slice(1, -1) === text.replace(/["\\]/g, '\\$&') ? text : quoted;
 }
 
