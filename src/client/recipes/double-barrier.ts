@@ -139,7 +139,11 @@ export class DoubleBarrier {
           { key: this.#waiters, rangeEnd: prefixEnd(this.#waiters), ...(position > 0 && { only: 'delete' as const }) },
           { key: this.#ready, only: 'put' },
         ] as const;
-        if (last === undefined) return { header, rereadOn };
+        // It counts them, and reads again only when they may be enough.
+        let missing = position > 0 || isLeaving ? 0 : this.#count - waiters.length;
+        const isRelevant = (changed: Uint8Array): boolean =>
+          --missing <= 0 || equalBytes(changed, key) || equalBytes(changed, this.#ready);
+        if (last === undefined) return { header, rereadOn, isRelevant };
         // Each process that sees enough waiters writes the `ready` key, since the last process to arrive may crash before writing it.
         const response = await client
           .txn()
