@@ -100,7 +100,7 @@ class Parser extends ExpressionScanner {
     return text === undefined ? undefined : unescapeString(text.slice(1, -1));
   }
 
-  #path(): Path {
+  #path(depth = 0): Path {
     const start = this.take(/[$@]/y);
     this.usesRoot ||= start === '$';
     const steps: Step[] = [];
@@ -112,7 +112,7 @@ class Parser extends ExpressionScanner {
       } else if (this.take(/\.\*/y) !== undefined) steps.push({ kind: 'all' });
       else if (this.take(/\.(?=\[)/y) !== undefined) continue;
       else if (this.take(/\.(?![\s})]|$)/y) !== undefined) steps.push(this.#field());
-      else if (this.take(/\[\s*/y) !== undefined) steps.push(this.#subscript());
+      else if (this.take(/\[\s*/y) !== undefined) steps.push(this.#subscript(depth));
       else if (start !== undefined || steps.length > 0 || this.take(/\./y) !== undefined)
         return { absolute: start === '$', steps };
       else this.fail('expected a path such as .kvs[*].key');
@@ -124,13 +124,13 @@ class Parser extends ExpressionScanner {
     return { kind: 'fields', names: [name.replace(/\\([^])/g, '$1')] };
   }
 
-  #subscript(): Step {
+  #subscript(depth: number): Step {
     let step: Step;
     if (this.take(/\*/y) !== undefined) step = { kind: 'all' };
     else if (this.take(/\?\s*\(\s*/y) !== undefined) {
-      const left = this.#operand();
+      const left = this.#operand(depth + 1);
       const operator = this.take(/\s*([=!]=|[<>]=?)\s*/y);
-      step = { kind: 'filter', left, operator, right: operator === undefined ? undefined : this.#operand() };
+      step = { kind: 'filter', left, operator, right: operator === undefined ? undefined : this.#operand(depth + 1) };
       this.#expect(/\s*\)/y, ') of the filter');
     } else {
       const names: string[] = [];
@@ -158,11 +158,12 @@ class Parser extends ExpressionScanner {
     return { kind: 'slice', from, to, by };
   }
 
-  #operand(): Operand {
+  #operand(depth: number): Operand {
+    if (depth > depthMax) this.fail('filters are nested too deeply');
     const quoted = this.#quoted();
     if (quoted !== undefined) return { literal: quoted };
     const word = this.take(/(-?\d+(?:\.\d+)?|true|false|null)(?=[\s)=!<>])/y);
-    if (word === undefined) return this.#path();
+    if (word === undefined) return this.#path(depth);
     return { literal: /^-?\d{16,}$/.test(word) ? BigInt(word) : (JSON.parse(word) as JsonTree) };
   }
 }
