@@ -9,6 +9,7 @@ const errnoTexts: Readonly<Record<string, string>> = {
   EROFS: 'read-only file system',
   EPERM: 'operation not permitted',
   ENOTEMPTY: 'directory not empty',
+  ERR_FS_FILE_TOO_LARGE: 'file too large',
 };
 
 /**

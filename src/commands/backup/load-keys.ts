@@ -1,5 +1,6 @@
 /** Reads the encryption keys that the flags name. */
-import { readFileSync, statSync } from 'node:fs';
+import { statSync } from 'node:fs';
+import { readLimitedFile } from '../../host/platform/read-limited.ts';
 import { decodeTextWithBom } from '../../base/text/file-text.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import type { FlagsOf } from '../cli/spec.ts';
@@ -28,7 +29,7 @@ const keyCommandBytesMax = 64 * 1024;
 
 function readKeyFile(file: string): Buffer {
   try {
-    return readFileSync(file);
+    return readLimitedFile(file);
   } catch (error) {
     throw new CommandError(ExitCode.IO, formatIoError(error));
   }

@@ -1,5 +1,5 @@
 import { isatty } from 'node:tty';
-import { readFileSync } from 'node:fs';
+import { readLimitedFile } from '../../host/platform/read-limited.ts';
 import { endOfInputKeys } from '../../host/platform/terminal.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
 import { KV, Lease } from '../../api/gen/methods.ts';
@@ -12,7 +12,7 @@ import { mayWriteHaveApplied } from '../../client/failover/retry.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import type { ParsedFlags } from '../cli/flags/flags.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
-import { writeStderr, stdin, readTerminalToEnd } from '../process/output.ts';
+import { inputBytesMax, writeStderr, stdin, readTerminalToEnd } from '../process/output.ts';
 import { outputFlags } from '../cli/flags/output-flags.ts';
 import { type FlagSpec, defineCommand, type FlagsOf } from '../cli/spec.ts';
 import { mapNumberParseError, parseInt64 } from '../../base/text/go-numbers.ts';
@@ -25,7 +25,7 @@ function readFileFlag(flags: ParsedFlags<PutFlags>, args: readonly string[]): Ui
   if (args.length > 1 || flags.bool('ignore-value'))
     throw badArgsError('--file and a value argument cannot be given together');
   try {
-    return readFileSync(flags.string('file'));
+    return readLimitedFile(flags.string('file'), inputBytesMax);
   } catch (error) {
     throw new CommandError(ExitCode.IO, formatIoError(error));
   }
@@ -163,7 +163,7 @@ async function readMissingValue(inv: CommandInvocation<PutFlags>): Promise<Uint8
     return stdin.all();
   } catch (error) {
     // As in etcdctl, input that cannot be read counts as a missing value.
-    if (error instanceof CommandError) return new Uint8Array(0);
+    if (error instanceof CommandError && error.reason !== 'inputTooLong') return new Uint8Array(0);
     throw error;
   }
 }

@@ -311,6 +311,15 @@ function readSome(chunk: Buffer): number {
 }
 
 const chunkBytes = 64 * 1024;
+/** The longest line or value that is read, in bytes. It is far above a request's limit, and stops an endless pipe. */
+export const inputBytesMax = 256 * 1024 * 1024;
+
+function checkInputLength(bytes: number): void {
+  if (bytes <= inputBytesMax) return;
+  const message = `standard input: a line or value has more than ${inputBytesMax} bytes`;
+  throw new CommandError(ExitCode.InvalidInput, message, { reason: 'inputTooLong' });
+}
+
 const utf8Bom = Buffer.from('\ufeff', 'utf8');
 
 /**
@@ -321,6 +330,7 @@ class StandardInput {
   #left: Buffer = Buffer.alloc(0);
   /** Input that has been read but is appended to `#left` only once the current line is complete. */
   readonly #chunks: Buffer[] = [];
+  #chunksBytes = 0;
   #ended = false;
   #begun = false;
   /**
@@ -332,10 +342,12 @@ class StandardInput {
   #take(chunk: Buffer, n: number): void {
     if (n === 0) this.#ended = true;
     else this.#chunks.push(chunk.subarray(0, n));
+    checkInputLength((this.#chunksBytes += n));
     // Concatenate the chunks only when a line is complete. Doing so after each chunk would take quadratic time for a
     // long line.
     if (this.#begun && !this.#ended && !chunk.subarray(0, n).includes(10)) return;
     this.#left = Buffer.concat([this.#left, ...this.#chunks.splice(0)]);
+    this.#chunksBytes = 0;
   }
 
   #line(): string | undefined {
@@ -410,9 +422,10 @@ class StandardInput {
    */
   unread(): Uint8Array {
     const parts: Uint8Array[] = [];
-    while (!this.#ended) {
+    for (let bytes = 0; !this.#ended;) {
       const chunk = Buffer.allocUnsafe(chunkBytes);
       const n = readSome(chunk);
+      checkInputLength((bytes += n));
       if (n === 0) this.#ended = true;
       else parts.push(chunk.subarray(0, n));
     }
@@ -457,7 +470,16 @@ export const readTerminalLines = (stop: AbortSignal): AsyncGenerator<Uint8Array,
 export function readStdinLines(): AsyncGenerator<Uint8Array, void> {
   // A waiting read holds a thread of libuv's pool, and the output needs another.
   const hasSpareThread = Number(process.env['UV_THREADPOOL_SIZE'] ?? 4) > 1;
-  return splitByteLines(ownsProcess && canAbortBlockedCalls && hasSpareThread ? readStdinChunks() : process.stdin);
+  const chunks = ownsProcess && canAbortBlockedCalls && hasSpareThread ? readStdinChunks() : process.stdin;
+  return splitByteLines(limitLineLength(chunks));
+}
+
+async function* limitLineLength(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer, void> {
+  let bytes = 0;
+  for await (const chunk of chunks) {
+    checkInputLength((bytes = chunk.includes(10) ? 0 : bytes + chunk.length));
+    yield chunk;
+  }
 }
 
 async function* readStdinChunks(stop?: AbortSignal): AsyncGenerator<Buffer, void> {

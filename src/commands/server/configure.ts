@@ -1,6 +1,6 @@
 /** Turns a member's flags, environment and configuration file into its configuration. */
 import { decodeTextFile } from '../../base/text/file-text.ts';
-import { readFileSync } from 'node:fs';
+import { readLimitedFile } from '../../host/platform/read-limited.ts';
 import { isatty } from 'node:tty';
 import { findDefaultRouteAddress } from '../../host/default-host.ts';
 import { createLog, type HostLog, openLogSink } from '../../host/log/log.ts';
@@ -53,7 +53,7 @@ export async function configure(
       readFile: (path) => {
         let bytes: Uint8Array;
         try {
-          bytes = readFileSync(path);
+          bytes = readLimitedFile(path);
         } catch (error) {
           const code = (error as NodeJS.ErrnoException).code;
           throw new Error(`${code === 'EISDIR' ? 'read' : 'open'} ${path}: ${formatFileOpenError(error)}`, {

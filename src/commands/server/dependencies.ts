@@ -1,6 +1,6 @@
 /** The host implementations that are injected into a member. */
 import { openAuditFile } from '../../host/log/audit-file.ts';
-import { readFileSync } from 'node:fs';
+import { readLimitedFile } from '../../host/platform/read-limited.ts';
 import type { HostLog } from '../../host/log/log.ts';
 import { PasswordWorker } from '../../host/password-worker.ts';
 import { processMetricReaders, readMemoryUsage } from '../../host/process-metrics.ts';
@@ -41,7 +41,7 @@ export function createServerDependencies(
       simpleTtlMs: server.authTokenTtlSeconds * 1000,
       readFile: (path) => {
         try {
-          return readFileSync(path);
+          return readLimitedFile(path);
         } catch (error) {
           throw new AuthTokenOptionsError(`open ${path}: ${formatFileOpenError(error)}`);
         }

@@ -1,5 +1,6 @@
 /** Reads certificate files, which are read again whenever they may have been renewed. */
-import { closeSync, constants, openSync, readFileSync, readSync, statSync } from 'node:fs';
+import { closeSync, constants, openSync, readSync, statSync } from 'node:fs';
+import { readLimitedFile } from './read-limited.ts';
 
 /** Maximum number of pipes whose content is kept. A command line has a few. */
 const pipesMax = 64;
@@ -21,13 +22,13 @@ export function identifyPipe(path: string): string | undefined {
 /**
  * Returns a file's current content. A pipe, such as the shell's `<(COMMAND)`, is empty after the first read, or blocks.
  * So its content is kept until a writer offers another. The caller must not change the result.
- * @throws the error of `readFileSync`
+ * @throws the error of `readLimitedFile`
  */
 export function readRenewableFile(path: string): Buffer {
   const pipe = identifyPipe(path);
-  if (pipe === undefined) return readFileSync(path);
+  if (pipe === undefined) return readLimitedFile(path);
   const former = pipes.get(pipe);
-  const bytes = former === undefined ? readFileSync(path) : (readFromWaitingWriter(path) ?? former);
+  const bytes = former === undefined ? readLimitedFile(path) : (readFromWaitingWriter(path) ?? former);
   if (former !== undefined || pipes.size < pipesMax) pipes.set(pipe, bytes);
   return bytes;
 }

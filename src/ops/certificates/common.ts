@@ -1,7 +1,7 @@
 /** What issuing and inspecting certificates share: their purposes, the error type, and reading of PEM files. */
 import { ErrorWithReason, type ReasonOptions } from '../../base/error-with-reason.ts';
 import { errnoText } from '../../base/text/errno-text.ts';
-import { readFileSync } from 'node:fs';
+import { readLimitedFile } from '../../host/platform/read-limited.ts';
 import { normalizePem } from '../../base/pem.ts';
 
 export const dayMs = 24 * 3_600_000;
@@ -27,7 +27,7 @@ export class CertificateError extends ErrorWithReason {
 
 export function readText(path: string): string {
   try {
-    const bytes = readFileSync(path);
+    const bytes = readLimitedFile(path);
     if (bytes.length > pemBytesMax) throw new CertificateError(`${path} is larger than ${pemBytesMax} bytes`);
     return normalizePem(bytes).toString('latin1');
   } catch (error) {

@@ -1,5 +1,5 @@
 /** Code shared by the embedded members of `tsetcd/server` and `tsetcd/testing`. */
-import { readFileSync } from 'node:fs';
+import { readLimitedFile } from '../../host/platform/read-limited.ts';
 import { ErrorWithReason } from '../../base/error-with-reason.ts';
 import type { Clock } from '../../base/clock.ts';
 import { PasswordWorker } from '../../host/password-worker.ts';
@@ -56,7 +56,7 @@ export function embeddedServerOptions(
       clock,
       random,
       simpleTtlMs: config.authTokenTtlSeconds * 1000,
-      readFile: (path) => readFileSync(path),
+      readFile: (path) => readLimitedFile(path),
     }),
     runtime: {
       name: runtimeName,

@@ -1,46 +1,104 @@
 // Input past a stated limit is refused before it is parsed or copied whole, so a small heap suffices.
-import { writeFileSync } from 'node:fs';
+import { truncateSync, writeFileSync } from 'node:fs';
 import { beforeAll, expect, it } from 'vitest';
 import { connect } from '../../../src/client/index.ts';
-import { command, isExecutable, run, scratch, startSingleMember } from '../../support/member.ts';
+import { command, freePorts, isExecutable, run, scratch, startSingleMember } from '../../support/member.ts';
 
 const { dir } = scratch();
-const env = { NODE_OPTIONS: isExecutable ? '' : '--max-old-space-size=256' };
+const env = { NODE_OPTIONS: isExecutable ? '' : '--max-old-space-size=256', XDG_CONFIG_HOME: `${dir}/settings` };
 let endpoint: string;
-beforeAll(async () => void ({ endpoint } = await startSingleMember()));
-const tsetcd = (...words: string[]) => run(command[0], [...command.slice(1), ...words], { env, cwd: dir });
+let site: string;
+beforeAll(async () => {
+  site = `http://127.0.0.1:${(await freePorts(1))[0]}`;
+  ({ endpoint } = await startSingleMember({ env, args: ['--console-listen-urls', site] }));
+});
 
-const deepTexts = {
-  brackets: '['.repeat(1_400_000),
-  braces: '{"a":'.repeat(280_000),
-  dashes: '- '.repeat(700_000),
-};
+const brackets = '['.repeat(1_400_000);
+const braces = '{"a":'.repeat(280_000);
+const dashes = '- '.repeat(700_000);
+/** A file of 5 GB without data on disk. Node could not read it whole. */
+const huge = Symbol('huge');
+/** A pipe with one line of 400 MB. Its writer must not get to the end. */
+const endless = Symbol('endless');
+const tooDeep = /nested too deeply/;
+const tooLarge = /file too large/;
+const tooLong = /has more than \d+ bytes/;
+
+/** Each input is in the file and the key `in`, or on standard input. A value that cannot be decoded is only reported. */
+const cases: [line: string, input: string | Buffer | symbol, status: number, message: RegExp][] = [
+  ['import in --format yaml', brackets, 3, /in:1: .*nested too deeply/],
+  ['import in --format yaml', braces, 3, tooDeep],
+  ['import in --format yaml', dashes, 3, tooDeep],
+  ['import in --format json', brackets, 3, /in:1: .*nested too deeply/],
+  ['import in --format json', braces, 3, tooDeep],
+  ['import in --format csv', `key,value\n${','.repeat(2_000_000)}`, 3, /cells in one row/],
+  ['import in --format env', huge, 3, tooLong],
+  ['import -', endless, 3, tooLong],
+  ['apply -f in --format raw --to raw/', huge, 3, /more than \d+ bytes/],
+  ['get in --decode yaml', brackets, 0, tooDeep],
+  ['get in --decode yaml', braces, 0, tooDeep],
+  ['get in --decode yaml', dashes, 0, tooDeep],
+  ['get in --decode json', brackets, 0, /nested too deeply|not valid JSON/],
+  ['get in --decode json', '['.repeat(700_000) + ']'.repeat(700_000), 0, tooDeep],
+  ['get in --decode msgpack', Buffer.alloc(1_400_000, 0x91), 0, tooDeep],
+  ['get in --decode cbor', Buffer.alloc(1_400_000, 0x81), 0, tooDeep],
+  ['get in --proto-file in', 'message A {'.repeat(90_000), 128, /depth exceeded/],
+  ['get in --proto-file in', huge, 6, tooLarge],
+  [`get in -w jsonpath={${'.a[?(@'.repeat(10_000)}}`, '', 128, tooDeep],
+  [`get in -w jsonpath=${'{range.a}'.repeat(7000)}`, '', 128, tooDeep],
+  ['render in/ --template-file in', '{{if 1}}'.repeat(8000), 128, tooDeep],
+  ['render in/ --template-file in', `{{${'('.repeat(60_000)}}}`, 128, tooDeep],
+  ['render in/ --template-file in', brackets, 128, /too long/],
+  ['render in/ --template-file in', huge, 6, tooLarge],
+  ['put key', endless, 3, tooLong],
+  ['put key --file in', huge, 6, tooLarge],
+  ['txn', endless, 3, tooLong],
+  ['shell', endless, 3, tooLong],
+  ['watch --interactive', endless, 3, tooLong],
+  ['get key --user u --password-file /dev/stdin', endless, 128, tooLarge],
+  ['get key --cacert in', huge, 128, tooLarge],
+  ['cert check in', huge, 1, tooLarge],
+  ['backup verify --from . --encryption-key-file in', huge, 6, tooLarge],
+  ['server --config-file in', brackets.slice(0, 900_000), 1, tooDeep],
+  ['server --config-file in', huge, 1, tooLarge],
+];
+
+it.runIf(process.platform === 'linux').each(cases.map((row, i) => [row[0].slice(0, 50), i, ...row] as const))(
+  '%s refuses input %i, which is past a limit',
+  async (_title, _index, line, input, status, message) => {
+    writeFileSync(`${dir}/in`, typeof input === 'symbol' ? '' : input);
+    if (input === huge) truncateSync(`${dir}/in`, 5e9);
+    if (line.includes('--decode')) {
+      const client = connect({ endpoints: endpoint, transport: 'builtin' });
+      await client.put('in', input as string).finally(() => client.close());
+    }
+    const script = `head -c ${input === endless ? '400M' : 0} /dev/zero | "$@" ${line.startsWith('cert') ? '>&2' : '> /dev/null'}; echo "\${PIPESTATUS[@]}"`;
+    const options = { env: { ...env, ETCDCTL_ENDPOINTS: endpoint }, cwd: dir };
+    const { stdout, stderr } = await run('bash', ['-c', script, '', ...command, ...line.split(' ')], options);
+    const [writer, reader] = stdout.split(' ').map(Number);
+    expect({ stderr: stderr.slice(-500), status: reader, isCutOff: writer !== 0 }).toEqual({
+      stderr: expect.stringMatching(message),
+      status,
+      isCutOff: input === endless,
+    });
+  },
+);
 
 it.each([
-  ['yaml', 'brackets'],
-  ['yaml', 'braces'],
-  ['yaml', 'dashes'],
-  ['json', 'brackets'],
-  ['json', 'braces'],
-])('%s with deeply nested %s is refused as a file and as a value', async (format, kind) => {
-  writeFileSync(`${dir}/deep.${format}`, deepTexts[kind]);
-  const client = connect({ endpoints: endpoint, transport: 'builtin' });
-  await client.put('deep', deepTexts[kind]).finally(() => client.close());
-  const imported = await tsetcd('--endpoints', endpoint, 'import', `deep.${format}`);
-  expect(imported).toMatchObject({ code: 3, stderr: expect.stringMatching(/deep\.\w+:1: .*nested too deeply/) });
-  const decoded = await tsetcd('--endpoints', endpoint, 'get', 'deep', '--decode', format);
-  expect(decoded).toMatchObject({ code: 0, stderr: expect.stringMatching(/nested too deeply|not valid JSON/) });
-});
-
-it("a member's deeply nested configuration file is refused", async () => {
-  writeFileSync(`${dir}/config.yml`, deepTexts.brackets.slice(0, 900_000));
-  expect((await tsetcd('server', '--config-file', 'config.yml')).stderr).toContain('nested too deeply');
-});
-
-it.runIf(process.platform === 'linux')('an endless line in a pipe is refused', async () => {
-  const script = 'head -c 400M /dev/zero | "$@"; echo "${PIPESTATUS[@]}"';
-  const result = await run('bash', ['-c', script, '', ...command, '--endpoints', endpoint, 'import', '-'], { env });
-  expect(result.stderr).toContain('the line has more than');
-  // The writer did not get to its end.
-  expect(result.stdout).toMatch(/^[1-9]\d* 3\n$/);
+  ['v3/kv/range', 'deep', /depth|deep/],
+  ['v3/kv/txn', 'deep', /depth|deep/],
+  ['v3/kv/put', 'large', /too large/],
+  ['kv/key', 'large', /too large/],
+  ['api/save', 'deep', /not valid JSON/],
+  ['api/save', 'large', /too large/],
+])('a member refuses a body for /%s that is too %s', async (path, kind, message) => {
+  const deep = path.endsWith('txn') ? '{"success":[{"request_txn":'.repeat(50_000) : braces;
+  const body = kind === 'deep' ? deep : `{"value":"${'A'.repeat(10_000_000)}"}`;
+  const request = {
+    method: path.startsWith('kv') ? 'PUT' : 'POST',
+    headers: { 'content-type': 'application/json' },
+    body,
+  };
+  const response = await fetch(`${path.startsWith('api') ? site : `http://${endpoint}`}/${path}`, request);
+  expect({ ok: response.ok, text: await response.text() }).toEqual({ ok: false, text: expect.stringMatching(message) });
 });

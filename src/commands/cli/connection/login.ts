@@ -1,6 +1,7 @@
 /** Passwords from files and commands, and login tokens that are stored for later commands. */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
+import { readLimitedFile } from '../../../host/platform/read-limited.ts';
 import { dirname, join } from 'node:path';
 import { decodeTextWithBom } from '../../../base/text/file-text.ts';
 import type { TokenStore } from '../../../client/options.ts';
@@ -33,7 +34,7 @@ function firstLine(text: string, from: string): string {
 /** @throws CommandError */
 export function readPasswordFile(name: string): string {
   try {
-    return firstLine(decodeTextWithBom(readFileSync(name).subarray(0, textBytesMax)), name);
+    return firstLine(decodeTextWithBom(readLimitedFile(name).subarray(0, textBytesMax)), name);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === undefined) throw error;
     throw badArgsError(formatIoError(error));

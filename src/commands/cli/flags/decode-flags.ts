@@ -1,5 +1,6 @@
 /** `--decode` and its related flags, for all commands that show values. */
-import { readFileSync, existsSync } from 'node:fs';
+import { existsSync } from 'node:fs';
+import { readLimitedFile } from '../../../host/platform/read-limited.ts';
 import { dirname, join } from 'node:path';
 import { detectUtf16Bom } from '../../../base/text/file-text.ts';
 import type { DisplayDecoder, ValueDecoder } from '../../../decode/values.ts';
@@ -46,7 +47,7 @@ export const decodeFlags = [
 export type DecodeFlags = FlagsOf<typeof decodeFlags>;
 
 function readSchemaFile(file: string): string {
-  const bytes = readFileSync(file);
+  const bytes = readLimitedFile(file);
   return new TextDecoder(detectUtf16Bom(bytes) ?? 'utf-8').decode(bytes);
 }
 
