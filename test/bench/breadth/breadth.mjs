@@ -18,19 +18,34 @@ function readEndedChildrenCpuSeconds() {
   return (Number(fields[13]) + Number(fields[14])) / 100;
 }
 
+const readLines = (stream, count) =>
+  new Promise((resolve) =>
+    stream.on('data', (bytes) => (count -= bytes.toString('latin1').split('\n').length - 1) <= 0 && resolve()),
+  );
+
 /** Gives the jobs their four interfaces. `processes` collects those whose memory counts. */
 async function openInterfaces(cluster, processes) {
   const [member] = cluster.members;
   const tsetcd = [...commandFor(), ...cluster.toolFlags, '--command-timeout=120s'];
-  const options = { cwd: cluster.dir, env: { ...process.env, HOME: cluster.dir } };
-  async function run([file, ...words]) {
-    const child = spawn(file, words, { ...options, stdio: ['ignore', 'ignore', 'pipe'], timeout: jobMsMax });
+  const options = { cwd: cluster.dir, env: { ...process.env, HOME: cluster.dir, VISUAL: 'true', EDITOR: 'true' } };
+  /** A program that does not exit by itself is stopped after it has printed `lines`, or once `during` has finished. */
+  async function run([file, ...words], { input = '', lines, during } = {}) {
+    const stdio = ['pipe', lines === undefined ? 'ignore' : 'pipe', 'pipe'];
+    const child = spawn(file, words, { ...options, stdio, timeout: jobMsMax });
     let errors = '';
     child.stderr.on('data', (text) => (errors = (errors + text).slice(-500)));
+    child.stdin.on('error', () => {}).end(input);
     processes.add(child.pid);
-    const [code] = await once(child, 'close');
-    processes.delete(child.pid);
-    if (code !== 0) throw new Error(`exit status ${code}: ${errors}`);
+    const closed = once(child, 'close');
+    const work = lines === undefined ? during?.(child) : readLines(child.stdout, lines);
+    try {
+      const [code] = await Promise.race([closed, work?.then(() => [0]) ?? closed]);
+      if (code !== 0) throw new Error(`exit status ${code}: ${errors}`);
+    } finally {
+      child.kill('SIGKILL');
+      await closed;
+      processes.delete(child.pid);
+    }
   }
   async function send(pid, url, init) {
     processes.add(pid);
@@ -47,10 +62,23 @@ async function openInterfaces(cluster, processes) {
     ui,
     dir: cluster.dir,
     endpoint: member.endpoint,
-    command: (line) => run([...(line.startsWith('util') ? commandFor() : tsetcd), ...line.split(' ')]),
+    command: (line, how) => run([...(/^util|--endpoints/.test(line) ? commandFor() : tsetcd), ...line.split(' ')], how),
     library: (name, size) => run([process.execPath, script, member.url, name, String(size)]),
     http: (path, body) =>
       send(member.pid, `${member.url}/${path}`, body && { method: 'POST', body: JSON.stringify(body) }),
+    /** Reads a streamed response until it has had `count` keys. */
+    async stream(path, body, count) {
+      processes.add(member.pid);
+      const response = await fetch(`${member.url}/${path}`, { method: 'POST', body: JSON.stringify(body) });
+      let rest = '';
+      for await (const text of response.body.pipeThrough(new TextDecoderStream())) {
+        const parts = (rest + text).split('"key"');
+        if ((count -= parts.length - 1) <= 0) return;
+        rest = parts.at(-1);
+      }
+      throw new Error(`${count} keys are missing`);
+    },
+    download: (path) => send(ui.pid, new URL(path, site), { headers }),
     console: (method, body) =>
       send(ui.pid, `${site}api/${method}`, { method: 'POST', headers, body: JSON.stringify(body) }),
   };
@@ -59,15 +87,16 @@ async function openInterfaces(cluster, processes) {
 /** Returns the CPU seconds of the client and the member, and the peak memory of the process that does the job. */
 async function measureJobs(dir, size, names) {
   const cluster = new Cluster('tsetcd', { dir });
+  const standby = new Cluster('tsetcd', { dir });
   const processes = new Set();
   const costs = new Map();
   let [via, client] = [];
   try {
-    await cluster.start();
+    await Promise.all([cluster.start(), standby.start()]);
     via = await openInterfaces(cluster, processes);
     client = library().connect({ endpoints: cluster.endpoints, transport: 'builtin' });
-    const store = await fillStore(client, via.dir, size);
-    const readCpu = () => cluster.cpu() + cpuSeconds(via.ui.pid) + readEndedChildrenCpuSeconds();
+    const store = { ...(await fillStore(client, via.dir, size)), standby: standby.members[0] };
+    const readCpu = () => cluster.cpu() + standby.cpu() + cpuSeconds(via.ui.pid) + readEndedChildrenCpuSeconds();
     for (const name of names) {
       let mb = 0;
       const sample = () => {
@@ -88,7 +117,7 @@ async function measureJobs(dir, size, names) {
   } finally {
     via?.ui.kill('SIGKILL');
     client?.close();
-    await cluster.remove();
+    await Promise.all([cluster.remove(), standby.remove()]);
   }
   return costs;
 }

@@ -1,6 +1,9 @@
 // The jobs of `breadth`, and their data. They run in this order on one member; a job may use an earlier one's result.
+// Commands whose work does not depend on the data, such as `cert`, `context` and `member`, are left out.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { freePorts } from '../../support/free-ports.mjs';
+import { sleep } from '../../support/wait.mjs';
 import { library } from '../loads.mjs';
 
 const opsPerTxn = 100;
@@ -22,6 +25,10 @@ export async function fillStore(client, dir, size) {
   await write(times(size / 3, (i) => op.put(orderKey(3 * i), order(i))));
   await write(times(size / 10, (i) => op.put(`env/SETTING_${i}`, hex(i))));
   await write(times(size, (i) => op.put(`backlog/${1_790_000_000_000_000_000n + BigInt(i)}`, hex(i))));
+  const { ID: sharedLease } = await client.grantLease(3600);
+  await write(times(size / 3, (i) => op.put(`sessions/${hex(i)}`, '', { lease: sharedLease })));
+  await client.put('document', `[${times(size / 10, order).join(',')}]`);
+  await client.call(rpc.Auth.roleAdd, { name: 'auditor' });
   for (let i = 0; i < size / 10; i += opsPerTxn)
     await Promise.all(
       times(Math.min(opsPerTxn, size / 10 - i), async (j) => {
@@ -33,6 +40,7 @@ export async function fillStore(client, dir, size) {
   for (let i = 0; i < size / 100; i++) {
     await client.call(rpc.Auth.roleAdd, { name: `team-${i}` });
     await client.call(rpc.Auth.roleGrantPermission, { name: `team-${i}`, perm: { key: Buffer.from(orderKey(i)) } });
+    await client.call(rpc.Auth.roleGrantPermission, { name: 'auditor', perm: { key: Buffer.from(orderKey(i)) } });
     await client.call(rpc.Auth.userAdd, { name: `user-${i}`, options: { noPassword: true } });
     await client.call(rpc.Auth.userGrantRole, { user: `user-${i}`, role: `team-${i}` });
   }
@@ -41,26 +49,44 @@ export async function fillStore(client, dir, size) {
     'app.env': times(size, (i) => `NAME_${i}=${hex(i)}\n`).join(''),
     'app.properties': times(size, (i) => `pool${i % 90}.item${i}=${hex(i)}\n`).join(''),
     'nested.yaml': times(size / 4, (i) => `app${i}:\n  limits: {cpu: 2}\n  zones: [x, y]\n`).join(''),
+    'nested.json': JSON.stringify(
+      Object.fromEntries(times(size / 4, (i) => [`app${i}`, { cpu: 2, zones: ['x', 'y'] }])),
+    ),
     'list.tmpl': '{{range .}}{{.}}\n{{end}}',
   };
   for (const [name, text] of Object.entries(files)) writeFileSync(join(dir, name), text);
   mkdirSync(join(dir, 'layers'));
   for (let i = 0; i < size / 50; i++)
     writeFileSync(join(dir, `layers/${i}.yaml`), `log: {level: l${i}}\napp${i}: {on: yes}\n`);
-  return { size, revision, csv: files['orders.csv'] };
+  return { size, revision, lease: sharedLease.toString(16), csv: files['orders.csv'] };
 }
 
 const commandLines = [
-  ...['', ' -w json', ' -w yaml', ' -w grid', ' --decode json', ' --sort-by modify'].map(
-    (flags) => `get shop/ --prefix${flags}`,
-  ),
+  'get shop/ --prefix',
+  ...[
+    'json',
+    'yaml',
+    'grid',
+    'csv',
+    'fields',
+    'jsonpath={.kvs[*].key}',
+    'go-template={{range.kvs}}{{.key}}{{end}}',
+  ].map((format) => `get shop/ --prefix -w ${format}`),
+  'get shop/ --prefix --decode json',
+  'get shop/ --prefix --sort-by modify',
+  'get document --decode yaml',
+  'edit document --decode json',
   'find shop/ --value sku-a',
   'du shop/',
   'tree shop/',
   'history counter',
+  'history counter -w grid',
   'history shop/ --prefix',
   'locks locks/',
-  'lease list -w json',
+  'lock locks/other -- true',
+  'lease list -w grid',
+  'role get auditor',
+  'role list',
   'user list -w grid',
   'export shop/ --output shop.jsonl',
   'export shop/ --format yaml --output shop.yaml',
@@ -68,6 +94,7 @@ const commandLines = [
   'import shop.jsonl --to imported/',
   'import shop.yaml --to other/ --dry-run',
   'import orders.csv --to csv/',
+  'import nested.json --flatten --to json/ --dry-run',
   'import app.env --to dotenv/ --dry-run',
   'import app.properties --to java/ --dry-run',
   'apply -f nested.yaml --flatten --to nested/ --prune nested/ --yes',
@@ -80,11 +107,22 @@ const commandLines = [
   'render shop/ --template-file list.tmpl --to list.txt',
   'exec env/ -- true',
   'endpoint hashkv',
+  'endpoint status -w table',
+  'doctor --deep --fail-on critical',
+  'top --once --interval 500ms',
   'snapshot save store.db',
   'util snapshot status store.db',
+  'util hashkv store.db',
   'util snapshot restore store.db --data-dir restored',
+  'util defrag --data-dir restored',
+  'util migrate-to-etcd --data-dir restored --to for-etcd',
+  'util migrate-from-etcd --data-dir for-etcd --to from-etcd',
   'backup run --to backups',
   'backup verify --from backups',
+  'backup list --from backups',
+  'backup show shop/ --from backups',
+  'backup fetch fetched.db --from backups',
+  'history counter --from backups',
   'backup restore --from backups --data-dir recovered',
 ];
 const libraryJobs = [
@@ -104,6 +142,16 @@ const libraryJobs = [
   'DoubleBarrier',
   'Election',
   'services',
+  'txn',
+  'stm',
+  'leases',
+  'RWMutex',
+  'Barrier',
+  'withLock',
+  'runAsLeader',
+  'withNamespace',
+  'withOrdering',
+  'withLeasing',
 ];
 
 const shop = { start: 'shop/', end: 'shop0' };
@@ -116,14 +164,57 @@ async function carryOut(via, batch) {
   await via.console('carryOut', { id: batch.what, batch, revision });
 }
 
+async function getThroughProxy(via, start) {
+  const address = `127.0.0.1:${(await freePorts(1))[0]}`;
+  const during = () =>
+    via.command(`get shop/ --prefix --endpoints ${address} --dial-timeout 30s --command-timeout 60s`);
+  await via.command(`${start} --endpoints ${via.endpoint} --listen-addr ${address}`, { during });
+}
+async function mirror(via, standby, command, name, keys) {
+  const range = { key: btoa(`${name}/`), range_end: btoa(`${name}0`), count_only: true };
+  async function during(child) {
+    while (child.exitCode === null && !child.killed && !((await standby.ask('kv/range', range)).count >= keys))
+      await sleep(200);
+  }
+  await via.command(`${command} --prefix ${name}/ ${standby.endpoint}`, { during });
+}
+const download = async (via, request) => via.download(JSON.parse(await via.console('ticket', request)).path);
+const putLines = (n, prefix) => times(n, (i) => `put ${prefix}/${i} ${hex(i)}\n`).join('');
+
 export const jobs = {
   ...Object.fromEntries(commandLines.map((line) => [line, (via) => via.command(line)])),
+  'put < VALUE': (via, { size }) => via.command('put large', { input: 'v'.repeat(20 * size) }),
+  txn: (via, { size }) => via.command('txn', { input: `\n${putLines(size / 500, 'txn')}\n\n` }),
+  shell: (via, { size }) => via.command('shell', { input: putLines(size / 100, 'shell') }),
+  'watch --rev': (via, { size }) => via.command('watch shop/ --prefix --rev 1', { lines: 3 * size }),
+  'lease timetolive --keys': (via, { lease }) => via.command(`lease timetolive ${lease} --keys`),
+  'lease revoke': (via, { lease }) => via.command(`lease revoke ${lease}`),
+  'del, undelete': (via) => via.command('del counter').then(() => via.command('undelete counter')),
+  'make-mirror': (via, { standby, size }) => mirror(via, standby, 'make-mirror', 'env', size / 10),
+  'make-mirror --sync': (via, { standby, size }) => mirror(via, standby, 'make-mirror --sync', 'shop', size),
+  'get through grpc-proxy': (via) => getThroughProxy(via, 'grpc-proxy start'),
+  'get through gateway': (via) => getThroughProxy(via, 'gateway start'),
   ...Object.fromEntries(libraryJobs.map((name) => [`library: ${name}`, (via, { size }) => via.library(name, size)])),
   'JSON: range': (via) => via.http('v3/kv/range', shopInJson),
   'JSON: txn': (via) => via.http('v3/kv/txn', { success: [{ request_range: shopInJson }] }),
   'JSON: put': (via, { size }) => repeat(size / 20, (i) => via.http('v3/kv/put', { key: btoa(`json/${i}`) })),
   'JSON: /kv': (via, { size }) => repeat(size / 20, (i) => via.http(`kv/${orderKey(i)}`)),
   'JSON: leases': (via) => via.http('v3/lease/leases', {}),
+  'JSON: watch': (via, { size }) =>
+    via.stream('v3/watch', { create_request: { ...shopInJson, start_revision: 1 } }, size),
+  'JSON: deleterange': (via) =>
+    via.http('v3/kv/deleterange', { key: btoa('csv/'), range_end: btoa('csv0'), prev_kv: true }),
+  'JSON: users': (via) => via.http('v3/auth/user/list', {}),
+  'JSON: snapshot': (via) => via.http('v3/maintenance/snapshot', {}),
+  '/metrics': (via) => via.http('metrics'),
+  'console: counts': (via) => via.console('counts', { ranges: [shop] }),
+  'console: key': (via) => via.console('key', { key: 'document' }),
+  'console: save': (via, { size }) =>
+    repeat(size / 100, (i) => via.console('save', { key: `saved/${i}`, value: hex(i), expected: 0 })),
+  'console: leases': (via) => via.console('leases', {}),
+  'console: cluster': (via) => via.console('cluster', {}),
+  'console: largestPrefixes': (via) => via.console('largestPrefixes', {}),
+  'console: export': (via) => download(via, { what: 'export', ranges: [shop] }),
   'console: folder': (via) => via.console('folder', { within: shop, prefix: 'shop/', separator: '/' }),
   'console: rows': (via, { size }) => via.console('rows', { ranges: [shop], limit: Math.ceil(size / 10) }),
   'console: search': (via) => via.console('search', { ranges: [shop], text: 'absent', kind: 'contains', values: true }),
@@ -134,7 +225,9 @@ export const jobs = {
   'console: import': (via, { csv }) =>
     carryOut(via, { what: 'import', name: 'a.csv', content: csv, prefix: 'upload/' }),
   'console: copy': (via) => carryOut(via, { what: 'copy', from: 'shop/', to: 'duplicate/', one: false }),
-  'console: delete': (via) => carryOut(via, { what: 'delete', ranges: [{ start: 'duplicate/', end: 'duplicate0' }] }),
+  'console: move': (via) => carryOut(via, { what: 'move', from: 'duplicate/', to: 'moved/', one: false }),
+  'console: delete': (via) => carryOut(via, { what: 'delete', ranges: [{ start: 'moved/', end: 'moved0' }] }),
+  'console: rollback': (via, { revision }) => carryOut(via, { what: 'rollback', prefix: 'env/', to: revision }),
   'rollback shop/': (via, { revision }) => via.command(`rollback shop/ --to ${revision} --yes`),
   'compaction --physical': async (via) => {
     const { header } = JSON.parse(await via.http('v3/maintenance/status', {}));

@@ -27,6 +27,7 @@ async function consume(iterable, total, count) {
   for await (const part of iterable) if ((seen += count(part)) >= total) return;
   assert.fail(`only ${seen} of ${total}`);
 }
+const readTwice = (layered) => repeat(size / 50, (i) => layered.get(`env/SETTING_${i % Math.ceil(size / 100)}`));
 const countKeys = ({ kvs }) => kvs.length;
 
 const jobs = {
@@ -66,6 +67,27 @@ const jobs = {
       await election.campaign(`candidate ${i}`);
       await election.resign();
     }),
+  txn: () =>
+    repeat(size / 20, (i) =>
+      client
+        .txn()
+        .then(lib.op.get(`env/SETTING_${i}`), lib.op.put(`txn/${i}`, ''))
+        .commit(),
+    ),
+  stm: () =>
+    repeat(size / 100, (i) => lib.stm(client, async (tx) => tx.put(`stm/${i}`, `${await tx.get(`env/SETTING_${i}`)}`))),
+  leases: () => repeat(size / 100, async () => (await lib.Session.create(client)).close()),
+  RWMutex: () => compete((session) => lockOnce(new lib.RWMutex(session, 'rw'))),
+  async Barrier() {
+    const barrier = new lib.Barrier(client, 'gate');
+    await barrier.hold();
+    await Promise.all([repeat(participants, () => barrier.wait(), participants), barrier.release()]);
+  },
+  withLock: () => repeat(participants, () => lib.withLock(client, 'locked', () => {}), participants),
+  runAsLeader: () => repeat(participants, () => lib.runAsLeader(client, 'leader', () => {}), participants),
+  withNamespace: async () => assert.equal((await lib.withNamespace(client, 'shop/').list('region')).length, size),
+  withOrdering: () => readTwice(lib.withOrdering(client)),
+  withLeasing: () => readTwice(lib.withLeasing(client, 'owners/')),
   async services() {
     await repeat(size / 100, (i) => lib.registerService(client, 'services/web', `10.0.0.1:${1000 + i}`));
     assert.equal((await lib.listService(client, 'services/web')).length, size / 100);

@@ -45,7 +45,7 @@ const cases: [line: string, input: string | Buffer | symbol, status: number, mes
   ['get in --proto-file in', 'message A {'.repeat(90_000), 128, /depth exceeded/],
   ['get in --proto-file in', huge, 6, tooLarge],
   [`get in -w jsonpath={${'.a[?(@'.repeat(10_000)}}`, '', 128, tooDeep],
-  [`get in -w jsonpath=${'{range.a}'.repeat(7000)}`, '', 128, tooDeep],
+  [`get in -w jsonpath=${'{range\t.a}'.repeat(6000)}`, '', 128, tooDeep],
   ['render in/ --template-file in', '{{if 1}}'.repeat(8000), 128, tooDeep],
   ['render in/ --template-file in', `{{${'('.repeat(60_000)}}}`, 128, tooDeep],
   ['render in/ --template-file in', brackets, 128, /too long/],
