@@ -2,7 +2,7 @@
  * Splits CSV into rows and cells. A quote has a meaning only at the beginning of a cell, so
  * `24" screen` is ordinary text, as spreadsheets read it.
  */
-import { invalidInputError, inputTextBytesMax } from './input-text.ts';
+import { invalidInputError, multilineBytesMax } from './input-text.ts';
 
 /** Maximum number of cells in a row: the number of columns of a spreadsheet. */
 const cellsMax = 16_384;
@@ -54,8 +54,8 @@ export class CsvRowReader {
     const part = line.slice(from, end < 0 ? line.length : end);
     (this.#open ??= []).push(part);
     this.#openChars += part.length + 1;
-    if (this.#openChars > inputTextBytesMax)
-      throw invalidInputError(`${where}: a quoted cell is not closed within ${inputTextBytesMax} characters`);
+    if (end < 0 && this.#openChars > multilineBytesMax)
+      throw invalidInputError(`${where}: a quoted cell is not closed within ${multilineBytesMax} characters`);
     if (end < 0) return -1;
     this.quoted.push(this.#cells.length);
     this.#cells.push(this.#open.join('\n').replaceAll('""', '"'));

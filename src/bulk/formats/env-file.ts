@@ -2,7 +2,7 @@
  * Reads `NAME=value` lines, as in shells, containers and dotenv. Refuses lines that these programs
  * interpret differently.
  */
-import { quoteExcerpt, invalidInputError, type InputLine, inputTextBytesMax } from './input-text.ts';
+import { quoteExcerpt, invalidInputError, type InputLine, multilineBytesMax } from './input-text.ts';
 import { type PositionedKeyValue, keyValueFromStrings } from './records.ts';
 import type { InputErrors } from './input-errors.ts';
 
@@ -125,7 +125,7 @@ async function* markBacktickQuotes(lines: AsyncIterable<InputLine>): AsyncGenera
   for await (const line of lines) {
     const at = line.text.indexOf('`');
     const [first] = held;
-    if (first !== undefined && (at >= 0 || line.at - first.at > inputTextBytesMax)) {
+    if (first !== undefined && (at >= 0 || line.at - first.at > multilineBytesMax)) {
       yield { ...first, hasBacktickQuotes: closes(line.text) };
       yield* held.slice(1);
       held = [];
@@ -159,7 +159,7 @@ export async function* readDotenvKeyValues(
       open = errors.attempt(() => parseAssignment(line, dialect, `${name}:${line.number}`));
     if (open === undefined) continue;
     const { variable, quote, texts, start } = open;
-    if (line.at - start.at > inputTextBytesMax) break;
+    if (line.at - start.at > multilineBytesMax) break;
     if (!isComplete(open)) continue;
     open = undefined;
     const parseValue = quote === undefined ? plainValue : quotedValue;

@@ -11,12 +11,14 @@ export const invalidInputError = (text: string, reason?: string): OperationError
   new OperationError('invalidInput', text, { reason });
 
 /**
- * Longest text that is parsed in one piece, in bytes: a line, a quoted value, or a JSON file with
+ * Longest text that is parsed in one piece, in bytes: a line, or a JSON file with
  * several lines per object. JSON takes about ten times its size in memory.
  */
 export const inputTextBytesMax = 256 * 1024 * 1024;
 /** Like `inputTextBytesMax`, for YAML, which takes about thirty times its size in memory. */
 export const yamlBytesMax = 32 * 1024 * 1024;
+/** Longest value that spans lines. After a quote that is not closed, this much of the file is held in memory. */
+export const multilineBytesMax = 32 * 1024 * 1024;
 /** Characters of the input that a message quotes. */
 const excerptChars = 100;
 

@@ -20,6 +20,8 @@ const dashes = '- '.repeat(700_000);
 const huge = Symbol('huge');
 /** A pipe with one line of 400 MB. Its writer must not get to the end. */
 const endless = Symbol('endless');
+const lines = `${'x'.repeat(9998)}\\\n`.repeat(3500);
+const aliases = Array.from({ length: 12 }, (_, i) => `a${i}: &a${i} [${`${i > 0 ? `*a${i - 1}` : 'x'},`.repeat(9)}]\n`);
 const tooDeep = /nested too deeply/;
 const tooLarge = /file too large/;
 const tooLong = /has more than \d+ bytes/;
@@ -32,6 +34,11 @@ const cases: [line: string, input: string | Buffer | symbol, status: number, mes
   ['import in --format json', brackets, 3, /in:1: .*nested too deeply/],
   ['import in --format json', braces, 3, tooDeep],
   ['import in --format csv', `key,value\n${','.repeat(2_000_000)}`, 3, /cells in one row/],
+  ['import in --format yaml', `a: |\n ${lines}`, 3, /more than \d+ bytes/],
+  ['import in --format yaml --flatten --to a/', aliases.join(''), 3, /too many aliases/],
+  ['import in --format csv', `key,value\na,"${lines}"`, 3, /not closed within/],
+  ['import in --format env', `A='${lines}'`, 3, /not closed/],
+  ['import in --format properties', `a=${lines}`, 3, /has more than/],
   ['import in --format env', huge, 3, tooLong],
   ['import -', endless, 3, tooLong],
   ['apply -f in --format raw --to raw/', huge, 3, /more than \d+ bytes/],
@@ -76,7 +83,7 @@ it.runIf(process.platform === 'linux').each(cases.map((row, i) => [row[0].slice(
     const options = { env: { ...env, ETCDCTL_ENDPOINTS: endpoint }, cwd: dir };
     const { stdout, stderr } = await run('bash', ['-c', script, '', ...command, ...line.split(' ')], options);
     const [writer, reader] = stdout.split(' ').map(Number);
-    expect({ stderr: stderr.slice(-500), status: reader, isCutOff: writer !== 0 }).toEqual({
+    expect({ stderr: stderr.slice(0, 500), status: reader, isCutOff: writer !== 0 }).toEqual({
       stderr: expect.stringMatching(message),
       status,
       isCutOff: input === endless,
