@@ -154,18 +154,32 @@ async function readMissingValue(inv: CommandInvocation<PutFlags>): Promise<Uint8
     writeStderr(
       `hint: no value was given (\`put KEY VALUE\`), so it is read from the terminal: ${endOfInputKeys} ends it, Ctrl-C cancels\n`,
     );
-  else if (shell?.isInteractive === false)
-    writeStderr(
-      `Warning: put ${inv.args[0]} has no value, so the rest of the script becomes its value and is not run; write "" for an empty value\n`,
-    );
   if (stop !== undefined) return inv.scope.race(readTerminalToEnd(stop));
+  let value: Uint8Array;
   try {
-    return stdin.all();
+    value = stdin.all();
   } catch (error) {
     // As in etcdctl, input that cannot be read counts as a missing value.
     if (error instanceof CommandError && error.reason !== 'inputTooLong') return new Uint8Array(0);
     throw error;
   }
+  if (shell?.isInteractive === false) await checkRestOfScript(inv, value);
+  return value;
+}
+
+/** How much of a value is searched for its first line. */
+const scriptHeadBytesMax = 64 * 1024;
+
+/** @throws CommandError if `put KEY $UNSET` would store the following commands instead of running them */
+async function checkRestOfScript(inv: CommandInvocation<PutFlags>, rest: Uint8Array): Promise<void> {
+  const { beginsWithCommand } = await import('../tools/shell-syntax.ts');
+  const problem = `put ${inv.args[0]} has no value, so the rest of the script`;
+  if (beginsWithCommand(inv.program, Buffer.from(rest.subarray(0, scriptHeadBytesMax)).toString()))
+    throw badArgsError(
+      `nothing was written: ${problem} would become its value; write "" for an empty value, or pass --file`,
+      'missingValue',
+    );
+  writeStderr(`Warning: ${problem} becomes its value; write "" for an empty value\n`);
 }
 
 const putFlags = [

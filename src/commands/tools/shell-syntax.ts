@@ -12,6 +12,8 @@ import { badArgsError } from '../process/exit.ts';
 const operatorStart = /^(\d*[<>]|[&|;`]|\$\(|\\$)/;
 const markup = /^<[^<>]+>/;
 const hereDocument = /^<<(<|-?['"]?\w*['"]?$)/;
+/** Without such a variable, the later lines would reach another cluster or namespace. */
+const ownAssignment = /^(ETCDCTL|TSETCD)_\w+=/;
 const limitation = '`shell` has no redirections, pipes or command lists';
 
 /** `put colour #fff` has no comment: only a lone `#` begins one, or a word after a command's key and value. */
@@ -44,8 +46,13 @@ export function removeOwnAssignments(line: string, env: NodeJS.ProcessEnv): stri
  * @throws CommandError if such a word would turn one key into a range, or a POSIX shell would split the line differently
  */
 export function checkShellSyntax(program: CliProgram, line: string, words: readonly string[]): string | undefined {
+  if (words[0] === 'export' && words.slice(1).some((word) => ownAssignment.test(word)) && !words.includes('--'))
+    throw badArgsError(
+      'nothing was done: `shell` sets no variables. Set them before you start it, pass flags, or run `context use`',
+      'variableInShell',
+    );
   if (words[0] === 'export' && /^[A-Z_][A-Z\d_]*=/.test(words[1] ?? ''))
-    return "this is tsetcd's `export` of keys: `shell` sets no variables. To switch the cluster, run `context use`";
+    return "this is tsetcd's `export` of keys: `shell` sets no variables";
   if (!/[<>&|;`$\\'"]/.test(line)) return undefined;
   const typed = removeComment(listTypedWords(line));
   checkWordBoundaries(line, typed);
@@ -68,6 +75,15 @@ export function checkShellSyntax(program: CliProgram, line: string, words: reado
     word &&
     `the word that begins with ${quote(operatorStart.exec(word)?.[0] ?? '')} is taken as text, because ${limitation}. If it is text, put it in quotes`
   );
+}
+
+/** Whether a text continues a script: its first line that is not blank or a comment names a command in full. */
+export function beginsWithCommand({ root }: CliProgram, text: string): boolean {
+  const [line = ''] = /^[ \t]*[^\s#].*/m.exec(text) ?? [];
+  const [first, second] = line.trim().split(/\s+/, 2);
+  if (first === 'tsetcd' || first === 'etcdctl') return true;
+  const command = root.commands?.find(({ name }) => name === first);
+  return command !== undefined && (command.commands?.some(({ name }) => name === second) ?? true);
 }
 
 /** @throws CommandError if one key would become two words, and so a range, or a key and a value */

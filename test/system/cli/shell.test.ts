@@ -147,11 +147,6 @@ describe('`tsetcd shell`', { timeout: 120_000 }, () => {
     expect(pinned).toMatchObject({ code: 128, stdout: '' });
   });
 
-  it('warns before a put without a value reads the rest of the script', async () => {
-    const result = await shell(['--endpoints', told.endpoint], ['put banner', 'put port 80']);
-    expect(result).toMatchObject({ code: 0, stdout: 'OK\n', stderr: expect.stringContaining('rest of the script') });
-  });
-
   it('passes its global flags to each command, which can override them', async () => {
     const lines = [
       'put who told',

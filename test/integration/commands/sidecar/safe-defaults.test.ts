@@ -44,6 +44,17 @@ it('`render` closes a new file to other users, and keeps the mode of an existing
   expect(readMode()).toBe('666');
 });
 
+it('`render` empties no file because its template is empty', async () => {
+  const line = ['render', 'app/', '--template-file=other', '--to=out'];
+  writeFileSync(out, 'old');
+  writeFileSync(join(dir, 'other'), '');
+  expect(await cli.fails(line, options)).toMatchObject({ code: 128, error: expect.stringContaining('{{""}}') });
+  expect(readFileSync(out, 'utf8')).toBe('old');
+  writeFileSync(join(dir, 'other'), '{{""}}');
+  await cli.ok(line, options);
+  expect(readFileSync(out, 'utf8')).toBe('');
+});
+
 it('`render --mode` also changes a file that is up to date', async () => {
   writeFileSync(out, '1');
   await cli.ok(render('app/', '--mode=0600'), options);

@@ -85,8 +85,28 @@ it.each(['get user: user;', 'get user& user;', 'get a|b z', "get user: '|'"])('`
   expect(await shell(line)).toMatchObject({ stdout: 'user:1\n3\n', stderr: '' });
 });
 
+it.each(['put b 2', '\n# a comment\n  user add u:secret', 'etcdctl --endpoints=x get b', 'txn\r\n'])(
+  'a put without a value does not store the commands %j',
+  async (rest) => {
+    expect(await shell(`put a\n${rest}`)).toMatchObject({ code: 128, stderr: expect.stringContaining('has no value') });
+    expect(await cli.pairs('')).toEqual(initial);
+  },
+);
+
+it.each(['two\nlines', 'user nginx;', 'version: 1'])('a put without a value stores the text %j', async (rest) => {
+  expect(await shell(`put k\n${rest}`)).toMatchObject({ code: 0, stderr: expect.stringContaining('has no value') });
+  expect(await cli.pairs('k')).toEqual({ k: `${rest}\n` });
+});
+
+it.each(['export CN=x/', 'export -- ETCDCTL_X=/'])('`%s` exports a prefix', async (line) => {
+  expect(await shell(line)).toMatchObject({ code: 0, stdout: expect.stringContaining('"export"') });
+});
+
 it('no line silently ignores an assignment', async () => {
-  expect((await shell('export ETCDCTL_NAMESPACE=x/')).stderr).toContain('sets no variables');
+  expect(await shell('export ETCDCTL_NAMESPACE=x/\ndel /a')).toMatchObject({
+    code: 128,
+    stderr: expect.stringContaining('sets no variables'),
+  });
   expect((await shell('ETCDCTL_NAMESPACE=x/ tsetcd del /a')).code).toBe(1);
   expect(await cli.pairs('')).toEqual(initial);
 });
