@@ -11,7 +11,7 @@ import { findRpcErrorCause } from '../../bulk/txn-splitter.ts';
 import { mayWriteHaveApplied } from '../../client/failover/retry.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import type { ParsedFlags } from '../cli/flags/flags.ts';
-import type { CommandInvocation } from '../cli/invocation.ts';
+import type { CliProgram, CommandInvocation } from '../cli/invocation.ts';
 import { inputBytesMax, writeStderr, stdin, readTerminalToEnd } from '../process/output.ts';
 import { outputFlags } from '../cli/flags/output-flags.ts';
 import { type FlagSpec, defineCommand, type FlagsOf } from '../cli/spec.ts';
@@ -163,7 +163,7 @@ async function readMissingValue(inv: CommandInvocation<PutFlags>): Promise<Uint8
     if (error instanceof CommandError && error.reason !== 'inputTooLong') return new Uint8Array(0);
     throw error;
   }
-  if (shell?.isInteractive === false) await checkRestOfScript(inv, value);
+  if (shell?.isInteractive === false) checkRestOfScript(inv, value);
   return value;
 }
 
@@ -171,8 +171,7 @@ async function readMissingValue(inv: CommandInvocation<PutFlags>): Promise<Uint8
 const scriptHeadBytesMax = 64 * 1024;
 
 /** @throws CommandError if `put KEY $UNSET` would store the following commands instead of running them */
-async function checkRestOfScript(inv: CommandInvocation<PutFlags>, rest: Uint8Array): Promise<void> {
-  const { beginsWithCommand } = await import('../tools/shell-syntax.ts');
+function checkRestOfScript(inv: CommandInvocation<PutFlags>, rest: Uint8Array): void {
   const problem = `put ${inv.args[0]} has no value, so the rest of the script`;
   if (beginsWithCommand(inv.program, Buffer.from(rest.subarray(0, scriptHeadBytesMax)).toString()))
     throw badArgsError(
@@ -180,6 +179,15 @@ async function checkRestOfScript(inv: CommandInvocation<PutFlags>, rest: Uint8Ar
       'missingValue',
     );
   writeStderr(`Warning: ${problem} becomes its value; write "" for an empty value\n`);
+}
+
+/** Whether a text continues a script: its first line that is not blank or a comment names a command in full. */
+function beginsWithCommand({ root }: CliProgram, text: string): boolean {
+  const [line = ''] = /^[ \t]*[^\s#].*/m.exec(text) ?? [];
+  const [first, second] = line.trim().split(/\s+/, 2);
+  if (first === 'tsetcd' || first === 'etcdctl') return true;
+  const command = root.commands?.find(({ name }) => name === first);
+  return command !== undefined && (command.commands?.some(({ name }) => name === second) ?? true);
 }
 
 const putFlags = [

@@ -77,15 +77,6 @@ export function checkShellSyntax(program: CliProgram, line: string, words: reado
   );
 }
 
-/** Whether a text continues a script: its first line that is not blank or a comment names a command in full. */
-export function beginsWithCommand({ root }: CliProgram, text: string): boolean {
-  const [line = ''] = /^[ \t]*[^\s#].*/m.exec(text) ?? [];
-  const [first, second] = line.trim().split(/\s+/, 2);
-  if (first === 'tsetcd' || first === 'etcdctl') return true;
-  const command = root.commands?.find(({ name }) => name === first);
-  return command !== undefined && (command.commands?.some(({ name }) => name === second) ?? true);
-}
-
 /** @throws CommandError if one key would become two words, and so a range, or a key and a value */
 function checkWordBoundaries(line: string, typed: readonly string[]): void {
   // In `put k C:\tmp\ --lease 1`, the backslash ends a value.
