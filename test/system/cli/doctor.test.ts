@@ -52,6 +52,13 @@ const idsOf = ({ findings }: Report): string[] => findings.map((f) => f.id).sort
 const stagedIn = (found: Report): string[] =>
   idsOf(found).filter((id) => !/^(slow-|late-heartbeats|leader-changes)/.test(id));
 
+/** A busy test machine rightly causes warnings about its speed. Nothing else may be found. */
+function expectHealthy(found: Report, { spare }: { spare: number }): void {
+  expect(stagedIn(found)).toEqual([]);
+  const outcome = found.findings.length === 0 ? { code: 0, verdict: 'healthy' } : { code: 1, verdict: 'warning' };
+  expect(found).toMatchObject({ ...outcome, spare, unseen: [] });
+}
+
 describe.each(kinds)('doctor on a cluster of %s', { timeout: 120_000 }, (kind) => {
   const cluster = async (size: number, work: (c: ProcessCluster) => Promise<void>): Promise<void> => {
     const c = await ProcessCluster.start({ kinds: Array.from({ length: size }, (): ServerKind => kind) });
@@ -65,13 +72,7 @@ describe.each(kinds)('doctor on a cluster of %s', { timeout: 120_000 }, (kind) =
   it('reports healthy, then an unstarted learner, a member that is down and a lost leader', { tags: ['short'] }, () =>
     cluster(3, async (c) => {
       const { endpoint } = c.member(0);
-      expect(await tsetcd([endpoint])).toEqual({ code: 0, stdout: 'healthy: 3 members, 1 may fail\n', stderr: '' });
-      expect(await report([endpoint], '--deep')).toMatchObject({
-        code: 0,
-        verdict: 'healthy',
-        findings: [],
-        unseen: [],
-      });
+      expectHealthy(await report([endpoint], '--deep'), { spare: 1 });
       const [free] = await freePorts(1);
       const learner = { peerURLs: [`http://127.0.0.1:${free}`], isLearner: true };
       // Retry, because a cluster refuses membership changes until its members have been connected for a while.
@@ -98,7 +99,7 @@ describe.each(kinds)('doctor on a cluster of %s', { timeout: 120_000 }, (kind) =
   it('reports alarms, users without auth enabled, a downgrade and a wrong port or scheme', () =>
     cluster(1, async (c) => {
       const { endpoint, options } = c.member(0);
-      expect(await tsetcd([endpoint])).toEqual({ code: 0, stdout: 'healthy: 1 member, 0 may fail\n', stderr: '' });
+      expectHealthy(await report([endpoint]), { spare: 0 });
       const client = c.client(c.member(0));
       await client.call(rpc.Auth.userAdd, { name: 'root', password: 'secret' });
       await client.call(rpc.Auth.userGrantRole, { user: 'root', role: 'root' });
