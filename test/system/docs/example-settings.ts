@@ -10,6 +10,7 @@ import { s3Environment } from '../../support/backup/s3.ts';
 import { startSingleMember } from '../../support/member.ts';
 import { DnsServer } from '../../support/net/dns.ts';
 import { atTestEnd } from '../../support/teardown.ts';
+import { until } from '../../support/wait.mjs';
 import type { ExampleFixture } from './example-fixture.ts';
 
 type Step = (fixture: ExampleFixture) => unknown;
@@ -53,6 +54,11 @@ async function useThreeMembers(fixture: ExampleFixture): Promise<void> {
   atTestEnd(() => cluster.close());
   fixture.env['ENDPOINT'] = cluster.endpoints.join();
   await capture('MEMBER', 'member list', /\w+(?=, started, m2)/)(fixture);
+}
+
+async function startMirror(fixture: ExampleFixture): Promise<void> {
+  const mirror = fixture.startShell('tsetcd make-mirror --sync $OTHER', '');
+  await until('a complete copy', () => mirror.output.includes('in sync'));
 }
 
 /** Switches to a member process, because other processes cannot join an in-memory member. */
@@ -202,6 +208,7 @@ export const exampleSettings: readonly (readonly [RegExp, ExampleSettings])[] = 
     },
   ],
   [/^make-mirror --(sync|prefix)/, { isRunning: hasKeys('$OTHER', 'config/') }],
+  [/^make-mirror --promote/, { before: [startMirror] }],
   [/--dest-prefix/, { isRunning: hasKeys('$OTHER', 'copy/') }],
   // These commands would load the machine for a minute, so stop them at their first write.
   [
