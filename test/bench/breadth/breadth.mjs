@@ -143,7 +143,7 @@ export const breadth = (count) => ({
       return small === undefined ? [] : [{ name, cpu, cpuGrowth: cpu / small.cpu, mb, memoryGrowth: mb / small.mb }];
     });
     rows.sort((a, b) => b.cpuGrowth - a.cpuGrowth);
-    const print = (name, cells) => console.log(name.padEnd(44) + cells.map((cell) => cell.padStart(10)).join(''));
+    const print = (name, cells) => console.log(name.padEnd(68) + cells.map((cell) => cell.padStart(10)).join(''));
     print('at ten times the usual size', ['CPU s', 'growth', 'MB', 'growth']);
     for (const { name, ...figures } of rows)
       print(
