@@ -673,6 +673,6 @@ it.skipIf(browserPath === undefined)('the cluster page shows root a denied call 
     await page.getByRole('link', { name: 'Cluster' }).click();
     const table = page.getByRole('table', { name: 'Denied in the last hour' });
     await table.getByText('read access to the key "<b>\\xfd"').waitFor();
-    await table.getByText("tsetcd role grant-permission shop read $'<b>\\xfd'").waitFor();
+    await table.getByText("tsetcd role grant-permission only-shop read $'<b>\\xfd'").waitFor();
   }),
 );
