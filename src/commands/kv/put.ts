@@ -111,6 +111,8 @@ async function putWithConditionOrTtl(
   const absent = flags.bool('if-absent');
   if (absent && flags.given('if-rev')) throw badArgsError('--if-absent and --if-rev cannot be given together');
   const ttl = flags.int('ttl');
+  if (ttl < 0)
+    throw badArgsError('nothing was written: --ttl is negative. For a key that never expires, leave the flag out');
   if (ttl > 0 && (flags.given('lease') || flags.bool('ignore-lease')))
     throw badArgsError('--ttl grants a lease of its own: leave out --lease and --ignore-lease');
   const lease = ttl > 0 ? (await inv.call(Lease.leaseGrant, { TTL: ttl })).ID : request.lease;
@@ -222,6 +224,7 @@ const putFlags = [
     type: 'seconds',
     value: 'TIME',
     usage: 'remove the key after this time, such as 30s or 5m',
+    allowsNegative: true,
     tsetcdOnly: true,
   },
   {

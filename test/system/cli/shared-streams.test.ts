@@ -305,8 +305,9 @@ it.runIf(process.platform === 'linux').each(['a full disk', 'a pipe without a re
   async (log) => {
     const redirect = log === 'a full disk' ? '2>/dev/full' : '3<>log 2>log 3<&-';
     const script = `mkfifo log; exec "$@" ${redirect}`;
-    const job = start(['sh', '-c', script, 'sh', ...command, 'put', 'a', 'x', '--ttl=-1'], 'pipe');
-    expect(await readText(job.stdout)).toBe('OK\n');
+    await client.put('negative/a', 'exported');
+    const job = start(['sh', '-c', script, 'sh', ...command, 'export', 'negative/', '--rev=-1'], 'pipe');
+    expect(await readText(job.stdout)).toContain('exported');
     expect(await job.exit).toEqual([0, null]);
   },
 );

@@ -23,13 +23,16 @@ it.each(['apply -f base.yaml --filename= --prune app/', 'backup restore --from b
   },
 );
 
-it.each([
-  ['export app/', '--rev=-1'],
-  ['put other v', '--ttl=-5'],
-])('`%s` gives the same result with %s, and one warning', async (line, flag) => {
-  const { stdout } = await run(line);
-  const warning = new RegExp(`^Warning: ${flag.split('=')[0]} is negative.*\n$`);
-  expect(await run(`${line} ${flag}`)).toMatchObject({ code: 0, stdout, stderr: expect.stringMatching(warning) });
+it('`export` gives the same result with --rev=-1, and one warning', async () => {
+  const { stdout } = await run('export app/');
+  const stderr = expect.stringMatching(/^Warning: --rev is negative.*\n$/);
+  expect(await run('export app/ --rev=-1')).toMatchObject({ code: 0, stdout, stderr });
+});
+
+it('refuses a negative --ttl, instead of storing a key that never expires', async () => {
+  const stderr = expect.stringMatching(/^Error: nothing was written: --ttl is negative/);
+  expect(await run('put session v --ttl=-5')).toMatchObject({ code: 128, stderr });
+  expect(await cli.pairs('session')).toEqual({});
 });
 
 it.each([
