@@ -33,6 +33,8 @@ export function cutContinuation(line: string): string | undefined {
 
 /** Removes the leading assignments that only repeat the shell's own variables, as those of a printed undo do. */
 export function removeOwnAssignments(line: string, env: NodeJS.ProcessEnv): string {
+  // Many of etcd's scripts begin with this line, which selects the only API.
+  if (line === 'export ETCDCTL_API=3') return '';
   const variable = /^(ETCDCTL|TSETCD)_\w+(?==)/.exec(line)?.[0];
   const value = variable && env[variable];
   if (variable === undefined || value === undefined) return line;

@@ -102,6 +102,11 @@ it.each(['export CN=x/', 'export -- ETCDCTL_X=/'])('`%s` exports a prefix', asyn
   expect(await shell(line)).toMatchObject({ code: 0, stdout: expect.stringContaining('"export"') });
 });
 
+it('skips `export ETCDCTL_API=3`, which changes nothing', async () => {
+  expect(await shell('export ETCDCTL_API=3\nget /a')).toEqual(await shell('get /a'));
+  expect((await shell('export ETCDCTL_API=3 ETCDCTL_NAMESPACE=x/')).code).toBe(128);
+});
+
 it('no line silently ignores an assignment', async () => {
   expect(await shell('export ETCDCTL_NAMESPACE=x/\ndel /a')).toMatchObject({
     code: 128,
