@@ -1,5 +1,6 @@
 /** Reads and updates an existing directory of `cluster init`. Its scripts call this through `--script-task`. */
-import { existsSync, readdirSync, readFileSync, realpathSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, realpathSync, statSync, writeFileSync } from 'node:fs';
+import { readLimitedFile } from '../../host/platform/read-limited.ts';
 import { join } from 'node:path';
 import { bracketHost, splitHostPort } from '../../base/host-port.ts';
 import { OperationError } from '../../base/operation-error.ts';
@@ -42,7 +43,7 @@ function mapMemberFiles<T>(dir: string, read: (settings: MemberSettings, path: s
   const paths = names.map((name) => join(dir, name, configFileName)).filter((path) => existsSync(path));
   return paths.map((path) => {
     try {
-      return read(text.parseMemberSettings(decodeTextFile(readFileSync(path))), path);
+      return read(text.parseMemberSettings(decodeTextFile(readLimitedFile(path))), path);
     } catch (error) {
       throw usageError(
         'invalidMemberFile',
@@ -132,7 +133,7 @@ export function forbidBootstrapIn(path: string): void {
 
 /** @throws OperationError if systemd cannot read the file */
 export function readEnvironmentFile(path: string): text.EnvironmentFile {
-  const bytes = readFileSync(path);
+  const bytes = readLimitedFile(path);
   if (detectUtf16Bom(bytes) !== undefined || /^\ufeff\w/.test(bytes.toString()))
     throw usageError('invalidEncoding', `systemd cannot read ${path}: save it as UTF-8, without a byte order mark`);
   return text.parseEnvironmentFile(bytes.toString());
@@ -141,13 +142,13 @@ export function readEnvironmentFile(path: string): text.EnvironmentFile {
 /** The name of the context, which the administrator may have changed in setup.sh. */
 export function readContextName(dir: string): string | undefined {
   const path = join(dir, adminDir, 'setup.sh');
-  return existsSync(path) ? /^context=['"]?([\w.-]+)/m.exec(readFileSync(path, 'utf8'))?.[1] : undefined;
+  return existsSync(path) ? /^context=['"]?([\w.-]+)/m.exec(readLimitedFile(path).toString())?.[1] : undefined;
 }
 
 /** Whether setup.sh is from a version that would ignore `--add-members`, or the names after it. */
 export function isSetupScriptOutdated(dir: string): boolean {
   const path = join(dir, adminDir, 'setup.sh');
-  return existsSync(path) && !readFileSync(path, 'utf8').includes('add-named-members');
+  return existsSync(path) && !readLimitedFile(path).toString().includes('add-named-members');
 }
 
 /**
@@ -190,7 +191,7 @@ function editFile(
     write = writeFileSync,
   }: { copySuffix?: string; write?: (path: string, bytes: Buffer, options: { mode: number }) => void } = {},
 ): boolean {
-  const bytes = readFileSync(path);
+  const bytes = readLimitedFile(path);
   const encoding = detectUtf16Bom(bytes);
   // Latin-1 keeps the bytes of an environment file's comments, which systemd accepts in any encoding.
   const isRaw = encoding === undefined && path.endsWith('.env');

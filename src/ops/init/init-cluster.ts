@@ -4,7 +4,8 @@
  * Any of them can be written from `admin` alone.
  */
 import { randomUUID } from 'node:crypto';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { readLimitedFile } from '../../host/platform/read-limited.ts';
 import { basename, join, resolve } from 'node:path';
 import { generateX25519Identity, identityToRecipient } from 'age-encryption';
 import { OperationError } from '../../base/operation-error.ts';
@@ -155,7 +156,7 @@ function parseBackupJob({
 function readBackupJob({ dir, backupTo, backupHost }: InitOptions, job: files.BackupJobSpec): files.BackupJobSpec {
   const [jobFile, scrapeFile] = [join(dir, backupDir, 'backup.env'), join(dir, adminDir, 'prometheus.yml')];
   const saved = existsSync(jobFile)
-    ? parseEnvironmentFile(decodeTextWithBom(readFileSync(jobFile))).variables
+    ? parseEnvironmentFile(decodeTextWithBom(readLimitedFile(jobFile))).variables
     : undefined;
   const location = saved?.get('BACKUP_LOCATION') ?? job.location;
   const isMoved =
@@ -166,7 +167,8 @@ function readBackupJob({ dir, backupTo, backupHost }: InitOptions, job: files.Ba
       `the backup job already has other settings: change them in ${join(dir, backupDir)}`,
     );
   // Only the scrape job names the machine.
-  const target = existsSync(scrapeFile) && readScrapeTarget(decodeTextWithBom(readFileSync(scrapeFile)), 'etcd-backup');
+  const target =
+    existsSync(scrapeFile) && readScrapeTarget(decodeTextWithBom(readLimitedFile(scrapeFile)), 'etcd-backup');
   return { ...job, ...(backupHost === undefined ? splitHostPort(String(target)) : {}), location };
 }
 
@@ -212,7 +214,7 @@ async function writeAdmin(dir: string, { added, backup, context }: InitPlan, now
 
 async function writeBackupJob(dir: string, admin: string, plan: InitPlan, nowMs: number): Promise<void> {
   const path = join(admin, 'identity.txt');
-  const identity = /^\s*(AGE-SECRET-KEY-\S+)/m.exec(decodeTextWithBom(readFileSync(path)))?.[1] ?? '';
+  const identity = /^\s*(AGE-SECRET-KEY-\S+)/m.exec(decodeTextWithBom(readLimitedFile(path)))?.[1] ?? '';
   const recipient = await identityToRecipient(identity).catch(() => {
     throw usageError('invalidIdentity', `${path} does not hold the backups' private key`);
   });
@@ -229,7 +231,7 @@ async function issueWithCa(
   caDir: string,
   request: { outDir: string; name: string; commonName: string; hosts: readonly string[]; nowMs: number },
 ): Promise<void> {
-  writeFiles(request.outDir, { [caFileNames.cert]: readFileSync(join(caDir, caFileNames.cert), 'utf8') });
+  writeFiles(request.outDir, { [caFileNames.cert]: readLimitedFile(join(caDir, caFileNames.cert)).toString() });
   const purpose = request.hosts.length === 0 ? 'client' : 'member';
   await issueCertificate(caDir, { ...request, purpose, days: certificateDays, force: false });
 }

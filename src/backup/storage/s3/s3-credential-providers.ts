@@ -3,7 +3,7 @@
  * agent. Token files are read for each request, since Kubernetes rotates them.
  */
 import { spawn } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { readLimitedFile } from '../../../host/platform/read-limited.ts';
 import { decodeTextWithBom } from '../../../base/text/file-text.ts';
 import { formatIoError } from '../../../base/text/io-error.ts';
 import { shellCommand } from '../../../host/platform/commands.ts';
@@ -132,7 +132,7 @@ const timeoutSignal = (ms: number, stop: AbortSignal | undefined): AbortSignal =
 
 function readToken(file: string): string {
   try {
-    return decodeTextWithBom(readFileSync(file)).trim();
+    return decodeTextWithBom(readLimitedFile(file)).trim();
   } catch (error) {
     throw new BackupError(`the token for the bucket's credentials cannot be read: ${formatIoError(error)}`, undefined, {
       cause: error,

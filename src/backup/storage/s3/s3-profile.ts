@@ -2,7 +2,8 @@
  * Reads the configuration files of the AWS tools. Source: AWS CLI user guide, "Configuration and credential file
  * settings". Indented lines are read as in botocore's configloader.
  */
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
+import { readLimitedFile } from '../../../host/platform/read-limited.ts';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { decodeTextWithBom } from '../../../base/text/file-text.ts';
@@ -78,7 +79,7 @@ function resolvePath(path: string): string {
 function readSections(file: string, profile: string): ReadonlyMap<string, AwsConfigSection> {
   let text: string;
   try {
-    text = decodeTextWithBom(readFileSync(file));
+    text = decodeTextWithBom(readLimitedFile(file));
   } catch (error) {
     // As for the AWS tools, a file in a directory that cannot be entered is absent. systemd's ProtectHome causes that.
     if (!existsSync(file)) return new Map();
