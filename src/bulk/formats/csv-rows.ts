@@ -2,7 +2,7 @@
  * Splits CSV into rows and cells. A quote has a meaning only at the beginning of a cell, so
  * `24" screen` is ordinary text, as spreadsheets read it.
  */
-import { invalidInputError, multilineBytesMax } from './input-text.ts';
+import { invalidInputError, multilineAdvice, multilineBytesMax } from './input-text.ts';
 
 /** Maximum number of cells in a row: the number of columns of a spreadsheet. */
 const cellsMax = 16_384;
@@ -55,7 +55,9 @@ export class CsvRowReader {
     (this.#open ??= []).push(part);
     this.#openChars += part.length + 1;
     if (end < 0 && this.#openChars > multilineBytesMax)
-      throw invalidInputError(`${where}: a quoted cell is not closed within ${multilineBytesMax} characters`);
+      throw invalidInputError(
+        `${where}: a quoted cell is not closed within ${multilineBytesMax} characters: close the quote, or ${multilineAdvice}`,
+      );
     if (end < 0) return -1;
     this.quoted.push(this.#cells.length);
     this.#cells.push(this.#open.join('\n').replaceAll('""', '"'));

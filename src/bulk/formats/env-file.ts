@@ -2,7 +2,7 @@
  * Reads `NAME=value` lines, as in shells, containers and dotenv. Refuses lines that these programs
  * interpret differently.
  */
-import { quoteExcerpt, invalidInputError, type InputLine, multilineBytesMax } from './input-text.ts';
+import { quoteExcerpt, invalidInputError, type InputLine, multilineAdvice, multilineBytesMax } from './input-text.ts';
 import { type PositionedKeyValue, keyValueFromStrings } from './records.ts';
 import type { InputErrors } from './input-errors.ts';
 
@@ -159,7 +159,11 @@ export async function* readDotenvKeyValues(
       open = errors.attempt(() => parseAssignment(line, dialect, `${name}:${line.number}`));
     if (open === undefined) continue;
     const { variable, quote, texts, start } = open;
-    if (line.at - start.at > multilineBytesMax) break;
+    if (line.at - start.at > multilineBytesMax)
+      throw invalidInputError(
+        `${name}:${start.number}: the quote of this value is not closed within ${multilineBytesMax} bytes: close it, or ${multilineAdvice}`,
+        'unclosedQuote',
+      );
     if (!isComplete(open)) continue;
     open = undefined;
     const parseValue = quote === undefined ? plainValue : quotedValue;

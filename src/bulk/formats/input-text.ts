@@ -19,6 +19,7 @@ export const inputTextBytesMax = 256 * 1024 * 1024;
 export const yamlBytesMax = 32 * 1024 * 1024;
 /** Longest value that spans lines. After a quote that is not closed, this much of the file is held in memory. */
 export const multilineBytesMax = 32 * 1024 * 1024;
+export const multilineAdvice = 'store a longer value with `put --file`';
 /** Characters of the input that a message quotes. */
 const excerptChars = 100;
 

@@ -1,6 +1,6 @@
 /** Reads `.properties` files as `java.util.Properties.load` reads them from UTF-8. */
 import type { InputErrors } from './input-errors.ts';
-import { invalidInputError, multilineBytesMax, type InputLine } from './input-text.ts';
+import { invalidInputError, multilineAdvice, multilineBytesMax, type InputLine } from './input-text.ts';
 import { hasLoneSurrogate, keyValueFromStrings, type FileKeyValue, type PositionedKeyValue } from './records.ts';
 
 const escapes: Readonly<Record<string, string>> = { t: '\t', n: '\n', r: '\r', f: '\f' };
@@ -35,7 +35,9 @@ async function* joinContinuedLines(lines: AsyncIterable<InputLine>, name: string
       const continues = endsWithEscape(content);
       text += continues ? content.slice(0, -1) : content;
       if (continues && text.length > multilineBytesMax)
-        throw invalidInputError(`${name}:${number}: the property has more than ${multilineBytesMax} characters`);
+        throw invalidInputError(
+          `${name}:${number}: the property has more than ${multilineBytesMax} characters: remove the backslash that continues it, or ${multilineAdvice}`,
+        );
       if (continues) continue;
       yield { text, number, at };
       text = '';
