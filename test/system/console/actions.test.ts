@@ -293,7 +293,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console key actions agai
     await put({ 'a/old-1': '', 'b/old-2': '', 'b/new': '', 'c/old-3': '' });
     const opened = await at.open();
     const { page } = opened;
-    await page.getByLabel('Search', { exact: true }).fill('old*');
+    await page.getByLabel('Search', { exact: true }).fill('old');
     await page.keyboard.press('Enter');
     await page.getByLabel('Select all matches').check();
     await page.getByLabel('Select b/old-2').uncheck();
