@@ -20,6 +20,8 @@ export async function buildLibrary(out) {
     },
     outdir: out,
     splitting: true,
+    // Names and lines stay, for users' stack traces.
+    minifySyntax: true,
     chunkNames: 'chunks/[name]-[hash]',
     // CommonJS dependencies load Node's modules with `require`, so define it. `createRequire` is avoided because
     // webpack intercepts it and then cannot resolve `process`.
