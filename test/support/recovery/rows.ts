@@ -329,7 +329,8 @@ export const commandRows: Readonly<Record<string, Row>> = {
     start: async ({ run, admin, name }) => resolvesAfter(run('wait', name, '--for=1h').exit, () => admin.put(name, '')),
   },
   'tsetcd lock': waiter(({ run, name, ttlSeconds }) => run('lock', name, `--ttl=${ttlSeconds}`, '--', 'true').exit, {
-    session: 'exit 1',
+    // If the lease cannot be renewed, the command is not started.
+    session: 'exit 1|exit 75',
     keys: 'exit 1',
     response: 'exit 1',
   }),
