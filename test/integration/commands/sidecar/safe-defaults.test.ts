@@ -44,7 +44,7 @@ it('`render` closes a new file to other users, and keeps the mode of an existing
   expect(readMode()).toBe('666');
 });
 
-it('`render` empties no file because its template is empty', async () => {
+it('`render --to` refuses an empty template, and keeps the file', async () => {
   const line = ['render', 'app/', '--template-file=other', '--to=out'];
   writeFileSync(out, 'old');
   writeFileSync(join(dir, 'other'), '');
