@@ -15,27 +15,29 @@ import { isIP } from 'node:net';
 import type { PeerCertificate } from 'node:tls';
 import type { MethodDef } from '../../api/gen/methods.ts';
 import { ProtoDecodeError, type ProtoCodec, type MessageInit } from '../../api/proto-io.ts';
-import { Code, RpcError, type Status } from '../../api/status.ts';
+import { RpcError, type Status } from '../../api/status.ts';
 import { asBuffer } from '../../base/bytes.ts';
 import type { CallOptions, Channel, ClientStream } from '../channel.ts';
 import { verifyServerIdentity, ReloadingClientTls } from './client-tls.ts';
-import { isGrpcContentType, notGrpcStatus } from '../grpc-headers.ts';
 import { Http2ErrorCode } from '../h2/frames.ts';
+import {
+  extractErrorReason,
+  findPlainOkStatus,
+  isOutOfStreamIds,
+  localStatus,
+  wasNotProcessed,
+} from './grpc-js-status.ts';
 import { findGrpcProxyVariable } from './no-proxy.ts';
 import { OpenCalls } from './open-calls.ts';
 import { rstStreamToGrpcStatus } from './reset-status.ts';
 import {
   authorityHeader,
   canceledStatus,
-  unexpectedCompressionStatus,
   channelClosedStatus,
   deadlineExceededStatus,
   splitTcpAddress,
-  missingResponseStatus,
-  missingTrailersStatus,
   clientPingIntervalMs,
   clientPingTimeoutMs,
-  receiveTooLargeStatus,
   sendTooLargeStatus,
   decodeErrorStatus,
   dialErrorStatus,
@@ -539,98 +541,4 @@ function decodeOrError<T>(codec: ProtoCodec<T>, body: Buffer): T | RpcError {
     if (error instanceof ProtoDecodeError) return new RpcError(decodeErrorStatus(error.message), { cause: error });
     throw error;
   }
-}
-
-/**
- * Whether the server certainly did not process the call: its stream was refused, comes after the
- * last one named in a GOAWAY (RFC 9113 §8.7), or was never opened. grpc-js tells this only by its
- * error text.
- */
-function wasNotProcessed(error: Pick<StatusObject, 'code' | 'details'>): boolean {
-  return (
-    ((error.code as Code) === Code.Unavailable && resetMessages[error.details] === Http2ErrorCode.refusedStream) ||
-    ((error.code as Code) === Code.Internal && error.details.startsWith('Failed to start HTTP/2 stream'))
-  );
-}
-
-/**
- * Maps grpc-js's error texts for streams reset by the server to HTTP/2 error codes. For all other codes, its text
- * contains the number.
- */
-const resetMessages: Readonly<Record<string, Http2ErrorCode>> = {
-  'Stream refused by server': Http2ErrorCode.refusedStream,
-  'Call cancelled': Http2ErrorCode.cancel,
-  'Bandwidth exhausted or memory limit exceeded': Http2ErrorCode.enhanceYourCalm,
-  'Protocol not secure enough': Http2ErrorCode.inadequateSecurity,
-};
-
-/** Extracts the underlying OS or TLS error text from a grpc-js error. */
-function extractErrorReason(details: string): string {
-  if (details.startsWith('Name resolution failed')) return 'no such host';
-  return /Last error: (?:Error: )?(.*?)(?: \(\d{4}-.*)?(?:\. Resolution note|$)/m.exec(details)?.[1] ?? '';
-}
-
-const abandonedText = 'Received RST_STREAM with code 0 ';
-/** Part of grpc-js's text for a call whose connection broke. */
-const brokenText = 'triggered by internal client error';
-
-/** Whether Node did not send the call because of `ERR_HTTP2_OUT_OF_STREAMS`, of which grpc-js keeps only the text. */
-function isOutOfStreamIds({ code, details }: Pick<StatusObject, 'code' | 'details'>): boolean {
-  return (code as Code) === Code.Internal && details.includes(`${brokenText}: No stream ID is available`);
-}
-
-const lostStatus: Status = { code: Code.Unavailable, message: 'error reading from server: EOF' };
-
-/**
- * Recognizes a response with HTTP status 200 that is not gRPC. grpc-js ignores the content type, and reports a missing
- * status or an oversized message. For any other HTTP status, it reports that instead.
- */
-function findPlainOkStatus({ details = '', metadata }: StatusObject, headers?: Metadata): Status | undefined {
-  const isEmpty = details === 'Received HTTP status code 200';
-  const isUnreadable = details.startsWith(abandonedText) || details.startsWith('Received message larger than max');
-  if (!isEmpty && !(isUnreadable && headers !== undefined)) return undefined;
-  const contentType = String((headers ?? metadata).get('content-type')[0] ?? '');
-  return isGrpcContentType(contentType) ? undefined : notGrpcStatus(200, contentType);
-}
-
-/** Replaces the messages of client-side errors with grpc-go's. */
-function localStatus(
-  status: Pick<StatusObject, 'code' | 'details'>,
-  { canceled, closed, deadline }: { readonly canceled: boolean; readonly closed: boolean; readonly deadline: number },
-): Status {
-  const code = status.code as Code;
-  if (code === Code.Canceled && closed) return channelClosedStatus;
-  if (code === Code.Canceled && canceled) return canceledStatus;
-  // Timers may fire a millisecond early.
-  const isOver = Date.now() >= deadline - 2;
-  // The server also enforces the deadline, and may reset the stream before our own timer fires.
-  if (isOver && (code === Code.DeadlineExceeded || resetMessages[status.details] === Http2ErrorCode.cancel))
-    return deadlineExceededStatus;
-  // grpc-js reports Internal if it started a call on a connection that it closed in the same event loop turn. Only the
-  // error text shows that this did not come from a server. Report it as a lost connection, so that the client fails
-  // over.
-  if (code === Code.Internal && (status.details.startsWith(abandonedText) || status.details.includes(brokenText)))
-    return lostStatus;
-  // The member died during the call. Return the same error as etcd's client, whichever transport carried the call.
-  if (
-    code === Code.Unavailable &&
-    (status.details === 'Connection dropped' || /^(read|write) E[A-Z]+$/.test(status.details))
-  )
-    return lostStatus;
-  return toGrpcGoStatus(status);
-}
-
-/** Replaces grpc-js's messages about an invalid response with grpc-go's, which `http2-channel.ts` also uses. */
-function toGrpcGoStatus({ code, details }: Partial<Pick<StatusObject, 'code' | 'details'>>): Status {
-  // For an unsupported compression, grpc-js reports an error that has no status.
-  if (code === undefined || details === undefined) return unexpectedCompressionStatus;
-  const tooLarge = /^Received message larger than max \((\d+) vs (\d+)\)$/.exec(details);
-  if (tooLarge !== null) return receiveTooLargeStatus(Number(tooLarge[1]), Number(tooLarge[2]));
-  const http = /^Received HTTP status code (\d+)$/.exec(details)?.[1];
-  if (http === '200') return missingTrailersStatus;
-  if (http !== undefined) return notGrpcStatus(Number(http), '');
-  if (details === 'No message received') return missingResponseStatus;
-  const reset = resetMessages[details] ?? /^Received RST_STREAM with code (\d+)/.exec(details)?.[1];
-  if (reset !== undefined) return rstStreamToGrpcStatus(Number(reset));
-  return { code: code as Code, message: details };
 }

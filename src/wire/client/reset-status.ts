@@ -16,7 +16,8 @@ const grpcCodesByResetCode = new Map<number, Code>([
   [Http2ErrorCode.inadequateSecurity, Code.PermissionDenied],
 ]);
 
-const resetNames = [
+/** The names of HTTP/2's error codes, by number. */
+export const resetNames: readonly string[] = [
   'NO_ERROR',
   'PROTOCOL_ERROR',
   'INTERNAL_ERROR',

@@ -462,6 +462,32 @@ describe.each([
       ]);
     });
 
+    it.each([
+      ['PROTOCOL_ERROR', Http2ErrorCode.protocolError, Code.Internal],
+      ['REFUSED_STREAM', Http2ErrorCode.refusedStream, Code.Unavailable],
+      ['CANCEL', Http2ErrorCode.cancel, Code.Canceled],
+      ['ENHANCE_YOUR_CALM', Http2ErrorCode.enhanceYourCalm, Code.ResourceExhausted],
+      ['99', 99, Code.Internal],
+    ])('reports %s in the same way while the request is still being written', async (name, reset, code) => {
+      const { peer, channel } = await framed();
+      const expected = { code, message: `stream terminated by RST_STREAM with error code: ${name}` };
+      const resetStream = async (id: number): Promise<void> => {
+        await until(() => peer.take().some((f) => f.type === Http2FrameType.headers && f.id === id));
+        peer.send(frame(Http2FrameType.rstStream, 0, id, u32(reset)));
+      };
+      // The key exceeds the flow-control window, which the peer never opens.
+      const key = 'k'.repeat(200_000);
+      const call = failure(channel.unary(KV.range, { key: utf8Bytes(key) }));
+      await resetStream(1);
+      expect(await call).toEqual({ ...expected, unsent: name === 'REFUSED_STREAM' });
+      const stream = channel.stream(Watch.watch);
+      const heard = hear(stream);
+      stream.send(watchOf(key));
+      await resetStream(3);
+      await until(() => heard.ends > 0);
+      expect(heard.status).toEqual(expected);
+    });
+
     it('ends with DeadlineExceeded if its deadline has passed', async () => {
       const { peer, channel } = await framed();
       const call = failure(channel.unary(KV.range, {}, { timeoutMs: 60_000 }));
