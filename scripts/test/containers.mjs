@@ -35,7 +35,18 @@ const condaPackages = {
   kubernetes: ['kubernetes-server=1.34.3', 'kubernetes-helm=4.2.0', 'docker-compose=5.5.1'],
   applications: ['traefik=3.7.1', 'postgresql=17', 'python=3.12', 'pip'],
 };
-const basePackages = ['base-files', 'base-passwd', 'coreutils', 'dash', 'grep', 'gzip', 'libstdc++6', 'sed', 'tar'];
+const basePackages = [
+  'base-files',
+  'base-passwd',
+  'coreutils',
+  'dash',
+  'grep',
+  'gzip',
+  'libatomic1',
+  'libstdc++6',
+  'sed',
+  'tar',
+];
 const namespaceProbe = `
   ip link add name x0 type bridge
   ip link add name x1 type veth peer name x2

@@ -179,7 +179,9 @@ describe.each(kinds)('a member of %s', (kind) => {
 
   it('serves npm etcd3 by certificate and by password', async () => {
     if (!existsSync(nodeClient)) return;
-    const { strict, open } = at();
+    const { open } = at();
+    // This client's grpc-js sends an IP address as the TLS server name, which Node refuses.
+    const strict = at().strict.replace('127.0.0.1', 'localhost');
     const check = join(import.meta.dirname, 'node/login.mjs');
     for (const args of [
       [strict, 'root', '', pki],

@@ -2,7 +2,7 @@
 # Prints the directory of a minimal Debian with systemd and sshd. The first call installs it from this machine's Debian
 # source, which needs root.
 set -euo pipefail
-packages=systemd,systemd-sysv,dbus,openssh-server,openssh-client,sudo,iproute2,nftables,perl,libstdc++6,curl
+packages=systemd,systemd-sysv,dbus,openssh-server,openssh-client,sudo,iproute2,nftables,perl,libstdc++6,libatomic1,curl
 # shellcheck disable=SC1091
 suite=$(. /etc/os-release && echo "$VERSION_CODENAME")
 cache=$(cd "$(dirname "$0")/../../.." && pwd)/.cache/hosts

@@ -90,10 +90,13 @@ function ask(server, { method, path, headers: sent = {}, body, firstLine }) {
   });
 }
 
+/** The syntax errors of Go's `encoding/json`, whose wording depends on the Go release that etcd was built with. */
+const goSyntaxError = /^(invalid character |invalid escape sequence |exceeded max depth$)/;
+
 /** Parses a JSON body and masks its IDs for comparison. Any other body is returned as text. */
 function parsed(text) {
   try {
-    const value = JSON.parse(text);
+    const value = JSON.parse(text, (key, v) => (key === 'message' && goSyntaxError.test(v) ? 'a syntax error' : v));
     // Mask long numbers, because lease IDs are random.
     return { json: JSON.parse(JSON.stringify(value).replace(/"\d{17,}"/g, '"an id"')), end: /\s*$/.exec(text)[0] };
   } catch {
