@@ -9,7 +9,7 @@
     <dependency>
       <groupId>org.apache.zookeeper</groupId>
       <artifactId>zookeeper</artifactId>
-      <version>3.9.6</version>
+      <version>3.10.0</version>
     </dependency>
     <!-- ZooKeeper's metrics need these two libraries, but declare them with the scope "provided". -->
     <dependency>
@@ -20,7 +20,7 @@
     <dependency>
       <groupId>org.xerial.snappy</groupId>
       <artifactId>snappy-java</artifactId>
-      <version>1.1.10.12</version>
+      <version>1.1.10.13</version>
     </dependency>
   </dependencies>
 </project>
