@@ -13,14 +13,12 @@ import { releaseVersion } from '../base/release.ts';
 
 /** Escapes text for roff. */
 function escapeRoff(text: string): string {
-  return (
-    text
-      .replaceAll('\\', '\\e')
-      .replaceAll('-', '\\-')
-      .replace(/^([.'])/gm, '\\&$1')
-      // groff reads the page as Latin-1, so other characters are written by their code.
-      .replace(/[^\0-\x7f]/gu, (c) => `\\[u${(c.codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, '0')}]`)
-  );
+  return text
+    .replaceAll('\\', '\\e')
+    .replaceAll('-', '\\-')
+    .replace(/^([.'])/gm, '\\&$1')
+    // groff reads the page as Latin-1, so other characters are written by their code.
+    .replace(/[^\0-\x7f]/gu, (c) => `\\[u${(c.codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, '0')}]`);
 }
 
 /** Formats prose; words in backquotes become bold. */

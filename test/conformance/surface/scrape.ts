@@ -59,10 +59,8 @@ export function select(scrape: Scrape, selector: string): Sample[] {
 
 /** Returns the metric selectors in a PromQL expression, including their label matchers. */
 export function extractSelectors(expression: string): string[] {
-  return (
-    [...expression.matchAll(/\b(?:etcd|grpc|process)_[a-zA-Z0-9_]+(?:\{[^}]*\})?/g)]
-      .map((m) => m[0])
-      // These are label names in grouping clauses, not metric names.
-      .filter((s) => !/^grpc_(type|code|method|service)$/.test(s))
-  );
+  return [...expression.matchAll(/\b(?:etcd|grpc|process)_[a-zA-Z0-9_]+(?:\{[^}]*\})?/g)]
+    .map((m) => m[0])
+    // These are label names in grouping clauses, not metric names.
+    .filter((s) => !/^grpc_(type|code|method|service)$/.test(s));
 }
