@@ -1,11 +1,14 @@
 // Tests `lock` and `elect` when their lease is lost, or when they are interrupted while waiting.
+import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeAll, expect, it, vi } from 'vitest';
 import { Lease } from '../../../../src/api/gen/methods.ts';
+import { Txn } from '../../../../src/client/txn.ts';
 import { Session } from '../../../../src/client/concurrency/session.ts';
 import { CliFixture } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/scratch.ts';
+import { until } from '../../../support/wait.mjs';
 import { exitsWith, parseFailure, jsonErrors } from '../../../support/error-reason.ts';
 
 let cli: CliFixture;
@@ -72,6 +75,25 @@ it('`elect` removes its candidate key when interrupted while waiting', async () 
   waiting.interrupt();
   expect(await waiting.done).toMatchObject({ code: 1, stdout: '', stderr: 'Error: context canceled\n' });
   expect(Object.values(await cli.pairs('e/'))).toEqual(['other']);
+});
+
+it.each([
+  ['lock', 'late'],
+  ['elect', 'late', 'me'],
+])('`%s` leaves no key when it is interrupted while that key is being written', async (...words) => {
+  const create = vi.spyOn(Session, 'create');
+  const commit = vi.spyOn(Txn.prototype, 'commit');
+  commit.mockImplementation(async (options) => {
+    await once(options!.signal!, 'abort');
+    throw options!.signal!.reason;
+  });
+  const waiting = cli.start(words);
+  await until('the write', () => commit.mock.calls.length > 0);
+  waiting.interrupt();
+  expect(await waiting.done).toMatchObject({ code: 1, stderr: 'Error: context canceled\n' });
+  const { lease } = await create.mock.results[0]!.value;
+  const late = cli.member.client.put(`late/${lease.toString(16)}`, '', { lease });
+  await expect(late).rejects.toMatchObject({ reason: 'leaseNotFound' });
 });
 
 it('`lock --try` and `--timeout` do not run the command while the lock is held', async () => {
