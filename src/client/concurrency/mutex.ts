@@ -95,8 +95,9 @@ export class Mutex {
   }
 
   /**
-   * Releases the lock, or leaves its wait queue. Does nothing if this Mutex does neither. If no member responds, this
-   * rejects, and the lock is released as soon as a member responds again. A repeated call resolves only after that.
+   * Releases the lock, or leaves its wait queue. Does nothing if this Mutex does neither. If no member responds, or the
+   * user has lost access, this rejects, and the lock is released as soon as that is over. A repeated call resolves only
+   * after that.
    */
   async unlock(options: CallOptions = {}): Promise<void> {
     options = usableOptions(options, arguments, 0, 'mutex.unlock({ timeoutMs })');

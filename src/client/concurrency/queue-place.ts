@@ -168,7 +168,8 @@ export class QueuePlace {
     const isUnwritten = stay.state === 'new';
     this.#withdraw(stay);
     if (isUnwritten) return release();
-    stay.cleanup ??= deleteAbandonedKey(this.#session, (call) => this.#deleteKey(stay, call)).then(release);
+    const remove = (call: CallOptions): Promise<void> => this.#deleteKey(stay, call);
+    stay.cleanup ??= deleteAbandonedKey(this.#session, remove, stay.revision !== undefined).then(release);
     await awaitKeyDeletionBriefly(stay.cleanup);
   }
 

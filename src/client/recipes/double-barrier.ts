@@ -99,11 +99,11 @@ export class DoubleBarrier {
     const { signal, release } = combineAbortSignals(options.signal, this.#session.lost);
     this.#entering = signal;
     let key = keyWithPrefix(this.#waiters, uniqueTimestampName());
+    let revision: number | undefined;
     try {
       if ((await this.#read(signal)).starters.length >= this.#count)
         throw new BarrierFullError('barrier: too many participants');
       const { client, lease } = this.#session;
-      let revision: number | undefined;
       while (
         (revision = await withLateWriteCleanup(
           this.#session,
@@ -114,7 +114,7 @@ export class DoubleBarrier {
         key = keyWithPrefix(this.#waiters, uniqueTimestampName());
       this.#entry = { key, roundUpTo: await this.#untilReady(key, revision, signal) };
     } catch (error) {
-      await leaveLockQueue(this.#session, key);
+      await leaveLockQueue(this.#session, key, revision !== undefined);
       signal.throwIfAborted();
       throw error;
     } finally {

@@ -136,11 +136,9 @@ export class RWMutex {
     const { client, lost, lease } = this.#session;
     const { signal, release } = combineAbortSignals(options.signal, lost);
     signal.throwIfAborted();
-    const lostHolds = this.#holds.splice(0);
+    this.#holds = [];
     let key = keyWithPrefix(this.#prefix, kind + uniqueTimestampName());
     const join = async (): Promise<number> => {
-      // A hold also counts as lost if its key can no longer be watched. That key would block this call.
-      for (const held of lostHolds) await leaveLockQueue(this.#session, held.key);
       for (;;) {
         const write = createKeyIfAbsent(client, key, '', { lease, signal });
         const revision = await withLateWriteCleanup(this.#session, key, write);
@@ -151,8 +149,8 @@ export class RWMutex {
     const joined = join();
     let left: Promise<unknown> | undefined;
     acquisition.leave = async () => {
-      await joined.catch(() => undefined);
-      await (left ??= leaveLockQueue(this.#session, key));
+      const revision = await joined.catch(() => undefined);
+      await (left ??= leaveLockQueue(this.#session, key, revision !== undefined));
     };
     try {
       const revision = await joined;
