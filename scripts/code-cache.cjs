@@ -35,8 +35,8 @@ function restoreFeatures() {
 disableFeature('flush-bytecode');
 // V8 records which functions reached the baseline compiler, and would compile them again at every start.
 disableFeature('sparkplug');
-// The higher compiler tiers depend on timing. They stay on in other builds, since Node 22 cannot restore their flags.
-if (isReproducible) for (const name of ['maglev', 'turbofan']) disableFeature(name);
+// The higher compiler tiers depend on timing.
+for (const name of ['maglev', 'turbofan']) disableFeature(name);
 
 const [dist, program] = [resolve(process.argv[2]), process.argv[3]];
 const scripts = new Map();

@@ -100,7 +100,7 @@ const allowed: Partial<Record<Module, readonly Module[]>> = {
   api: ['base', 'raft'],
   store: ['base', 'raft', 'api'],
   wire: ['base', 'api', 'host/platform'],
-  client: ['base', 'api', 'wire'],
+  client: ['base', 'api', 'wire', 'host/platform'],
   decode: ['base', 'api'],
   template: ['base', 'api', 'decode'],
   bulk: ['base', 'api', 'wire', 'client', 'decode', 'host', 'host/platform'],

@@ -20,6 +20,8 @@ export async function buildLibrary(out) {
     },
     outdir: out,
     splitting: true,
+    // An older Node must be able to load the library, or it could not say which version is needed.
+    supported: { using: false },
     // Names and lines stay, for users' stack traces.
     minifySyntax: true,
     chunkNames: 'chunks/[name]-[hash]',

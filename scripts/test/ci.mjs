@@ -1,16 +1,13 @@
 // The steps of `.ci/run`, in three stages. `check` is `npm run check` (lint, types, `npm test`, integration tests).
-// `system` has the shorter system tests. `packages` has the packages, the images, the tests closest to the runtime under
-// the shipped Node, the compiled executable, and three robustness scenarios.
+// `system` has the shorter system tests. `packages` has the packages, the images, the compiled executable,
+// and three robustness scenarios.
 // The arguments are the duration of the set-up in seconds, and a stage; by default, all run.
 import { exec } from 'node:child_process';
-import { version as shippedNode } from '../package/node-version.mjs';
 import { finishSteps, runStep } from './steps.mjs';
 
 const setupSeconds = Number(process.argv[2] ?? 0);
 const isSelected = (stage) => (process.argv[3] ?? stage) === stage;
 const containers = 'node scripts/test/containers.mjs';
-const runtimeTests =
-  'test/smoke/ test/unit/base/ test/unit/host/ test/unit/wire/ cli/shared-streams reproducible-cache gateway-framing';
 
 async function testPackages() {
   const install = await runStep('node scripts/test/install.mjs', { buffered: true });
@@ -29,10 +26,9 @@ const areImagesBuilt = isSelected('packages') && buildImages();
 const results = [{ command: 'bash .ci/setup', seconds: setupSeconds }];
 if (isSelected('check')) results.push(await runStep('npm run --silent check'));
 if (isSelected('packages')) {
-  // These steps mostly wait for npm, so they run beside the next ones.
+  // These steps mostly wait for npm, so they run beside the next one.
   const packaging = testPackages();
   results.push(await runStep((await areImagesBuilt) ? `${containers} --no-build` : containers));
-  results.push(await runStep(`npx --yes -p node@${shippedNode} npm test ${runtimeTests}`));
   // `npm pack` rebuilds dist/, in which some system tests keep files.
   results.push(...(await packaging));
 }

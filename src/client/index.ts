@@ -6,6 +6,7 @@
  *   await client.put('greeting', 'hello');
  *   for await (const batch of client.watch('greeting')) …
  */
+import { requireSupportedNode } from '../host/platform/runtime.ts';
 import { Client } from './client.ts';
 import { type OptionSchema, validateOptions, checkOptionNames } from './known-options.ts';
 import { resolveChannelTls, clientOptionSchema, type ClientOptions, type ConnectOptions } from './options.ts';
@@ -68,6 +69,7 @@ export function clusterHealth(
 }
 
 function resolveClientOptions(given: ConnectOptions | string | readonly string[] | null): ClientOptions {
+  requireSupportedNode();
   const options = normalizeConnectOptions(given);
   validateOptions(options, { ...clientOptionSchema, transport: true }, 'connect');
   const { transport: _transport, ...more } = options;

@@ -15,6 +15,7 @@ import { type Log, silentLog } from '../base/log.ts';
 import { conserveAddressSpace } from '../host/address-space.ts';
 import { openAuditFile } from '../host/log/audit-file.ts';
 import { createLog, type HostLog, type LogLevel, openLogSink } from '../host/log/log.ts';
+import { requireSupportedNode } from '../host/platform/runtime.ts';
 import { RealClock } from '../host/real-clock.ts';
 import { RealDisk } from '../host/disk/real-disk.ts';
 import { createIndexBuilder, createStoreBuilder } from '../host/store-builder.ts';
@@ -102,6 +103,7 @@ const knownOptions = {
  * @throws the startup error if the member cannot start
  */
 export async function startMember(options: StartMemberOptions = {}): Promise<EmbeddedMember> {
+  requireSupportedNode();
   options = usableOptions(options, arguments, 0, 'startMember({ listen, dataDir })');
   validateOptions(options, knownOptions, 'startMember');
   const { name = 'embedded', dataDir, flags } = options;

@@ -10,6 +10,7 @@ import { Client } from '../client/client.ts';
 import { validateOptions, type OptionSchema } from '../client/known-options.ts';
 import type { ClientOptions } from '../client/options.ts';
 import { conserveAddressSpace } from '../host/address-space.ts';
+import { requireSupportedNode } from '../host/platform/runtime.ts';
 import { RealClock } from '../host/real-clock.ts';
 import type { Member } from '../server/consensus/member.ts';
 import { completionFromCallback } from '../server/consensus/proposals.ts';
@@ -116,6 +117,7 @@ export class TestCluster {
 
   /** Called by `startCluster`. @internal */
   static async start(options: ClusterOptions): Promise<TestCluster> {
+    requireSupportedNode();
     if (typeof options !== 'object') throw new TypeError('startCluster takes options: startCluster({ members: 3 })');
     validateOptions(options, knownOptions, 'startCluster');
     const { members = 3, listen = false, flags } = options;

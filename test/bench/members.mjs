@@ -19,7 +19,7 @@ export function commandFor(program = single ?? join(top, 'bin/tsetcd'), nodeFlag
   return statSync(program).size > 2 ** 20 ? [resolve(program)] : [node, ...nodeFlags, program];
 }
 
-// With this variable, Node 20 reads all CA certificates at each start. That takes 80 ms, twice as long as the start
+// With this variable, Node reads all CA certificates at each start. That takes 80 ms, twice as long as the start
 // itself.
 delete process.env.NODE_EXTRA_CA_CERTS;
 const ticksPerSecond = 100;

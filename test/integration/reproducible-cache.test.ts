@@ -1,4 +1,4 @@
-// Tests the V8 flags under which the single executable's code cache is made. CI also runs this under the shipped Node.
+// Tests the V8 flags under which the single executable's code cache is made.
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { reproducibleFlags } from '../../scripts/package/reproducible-cache.cjs';

@@ -20,9 +20,7 @@ export function groupSegmentsByChain(
   for (const { name } of files) {
     const segment = parseSegmentName(name);
     if (segment === undefined) continue;
-    const segments = chains.get(segment.chainId);
-    if (segments === undefined) chains.set(segment.chainId, [segment]);
-    else segments.push(segment);
+    chains.getOrInsert(segment.chainId, []).push(segment);
   }
   for (const segments of chains.values()) segments.sort((a, b) => a.from - b.from || a.to - b.to);
   parsedListings.set(files, chains);

@@ -46,7 +46,7 @@ export function checkJsonValue(key: Bytes, value: unknown, what: string): void {
   });
 }
 
-const { isRawJSON } = JSON as { isRawJSON?: (value: unknown) => value is { readonly rawJSON: string } };
+const { isRawJSON } = JSON as JSON & { isRawJSON: (value: unknown) => value is { readonly rawJSON: string } };
 
 /**
  * Writes the result of an `updateJson` callback. A number with the same path and value as in `original` keeps its
@@ -56,7 +56,7 @@ const { isRawJSON } = JSON as { isRawJSON?: (value: unknown) => value is { reado
 export function formatUpdatedJson(key: Bytes, original: string, value: unknown): string {
   const text = formatJson(key, value, 'updateJson');
   if (!mayChangeDigits.test(original)) return text;
-  if (isRawJSON === undefined || !mayHaveRawJson(value)) return restoreDigits(key, original, text);
+  if (!mayHaveRawJson(value)) return restoreDigits(key, original, text);
   // Hide the raw values in strings meanwhile.
   let marker = 'raw:';
   for (let i = 0; text.includes(marker); i++) marker = `raw${i}:`;

@@ -28,9 +28,7 @@ export class ScrapedMetrics {
 
   constructor(text: string) {
     for (const sample of parseMetricSamples(text)) {
-      const same = this.#samples.get(sample.name);
-      if (same === undefined) this.#samples.set(sample.name, [sample]);
-      else same.push(sample);
+      this.#samples.getOrInsert(sample.name, []).push(sample);
     }
   }
 

@@ -211,8 +211,7 @@ export class LeasingLayer extends PassThroughLayer {
     const { timeoutMs, signal, ...kept } = left();
     const taking = { id, spoiled: false };
     this.#acquiring.add(taking);
-    let reportHang = (): void => undefined;
-    const hung = new Promise<void>((resolve) => (reportHang = resolve));
+    const { promise: hung, resolve: reportHang } = Promise.withResolvers<void>();
     const call = { ...kept, timeoutMs: timeoutMs && Math.max(timeoutMs, acquireTimeoutMsMin), [onHang]: reportHang };
     const taken = this.#take(taking, key, r, call).finally(() => this.#acquiring.delete(taking));
     const acquired = awaitWithTimeout(taken, { timeoutMs, signal });

@@ -229,14 +229,14 @@ export async function runDevCluster(options: DevClusterOptions): Promise<number>
     'SIGTERM',
     ...(process.listenerCount('SIGHUP') === 0 ? ['SIGHUP' as const] : []),
   ];
-  let onSignal: (name: NodeJS.Signals) => void = () => undefined;
-  const signaled = new Promise<number>((resolve) => (onSignal = (name) => resolve(128 + constants.signals[name])));
+  const signaled = Promise.withResolvers<number>();
+  const onSignal = (name: NodeJS.Signals): void => signaled.resolve(128 + constants.signals[name]);
   // Keep the signal handlers until the end, so that a second Ctrl-C cannot interrupt the cleanup and leave data behind.
   for (const name of stopSignals) process.on(name, onSignal);
   let cluster: DevCluster | undefined;
   try {
     cluster = new DevCluster(options, makeDirectory(options.dir));
-    return await Promise.race([signaled, cluster.run(ports)]);
+    return await Promise.race([signaled.promise, cluster.run(ports)]);
   } finally {
     await cluster?.stop();
     for (const name of stopSignals) process.off(name, onSignal);

@@ -4,7 +4,7 @@
  * Any of them can be written from `admin` alone.
  */
 import { randomUUID } from 'node:crypto';
-import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempDisposableSync } from 'node:fs';
 import { readLimitedFile } from '../../host/platform/read-limited.ts';
 import { basename, join, resolve } from 'node:path';
 import { generateX25519Identity, identityToRecipient } from 'age-encryption';
@@ -174,28 +174,25 @@ function readBackupJob({ dir, backupTo, backupHost }: InitOptions, job: files.Ba
 
 async function writeDirectories({ dir, nowMs }: InitOptions, plan: InitPlan): Promise<void> {
   mkdirSync(dir, { recursive: true, mode: 0o700 });
-  const staging = mkdtempSync(join(dir, '.init-'));
-  try {
-    const admin = join(plan.names.includes(adminDir) ? staging : dir, adminDir);
-    if (plan.names.includes(adminDir)) await writeAdmin(admin, plan, nowMs);
-    if (plan.names.includes(backupDir)) await writeBackupJob(join(staging, backupDir), admin, plan, nowMs);
-    for (const member of plan.added) {
-      writeFiles(join(staging, member.name), files.renderMemberFiles(member, plan.settings.get(member.name) ?? {}));
-      for (const ca of Object.values(caDirs))
-        await issueWithCa(join(admin, ca), {
-          outDir: join(staging, member.name, ca),
-          name: 'member',
-          // A common name is also a user name, and a member must not get the permissions of a user of its name.
-          commonName: `member:${member.name}`,
-          // Connections between loopback addresses come from 127.0.0.1.
-          hosts: member.host.startsWith('127.') ? [member.host, '127.0.0.1'] : [member.host],
-          nowMs,
-        });
-    }
-    for (const name of plan.names) renamePath(join(staging, name), join(dir, name));
-  } finally {
-    rmSync(staging, { recursive: true, force: true });
+  using temporary = mkdtempDisposableSync(join(dir, '.init-'));
+  const staging = temporary.path;
+  const admin = join(plan.names.includes(adminDir) ? staging : dir, adminDir);
+  if (plan.names.includes(adminDir)) await writeAdmin(admin, plan, nowMs);
+  if (plan.names.includes(backupDir)) await writeBackupJob(join(staging, backupDir), admin, plan, nowMs);
+  for (const member of plan.added) {
+    writeFiles(join(staging, member.name), files.renderMemberFiles(member, plan.settings.get(member.name) ?? {}));
+    for (const ca of Object.values(caDirs))
+      await issueWithCa(join(admin, ca), {
+        outDir: join(staging, member.name, ca),
+        name: 'member',
+        // A common name is also a user name, and a member must not get the permissions of a user of its name.
+        commonName: `member:${member.name}`,
+        // Connections between loopback addresses come from 127.0.0.1.
+        hosts: member.host.startsWith('127.') ? [member.host, '127.0.0.1'] : [member.host],
+        nowMs,
+      });
   }
+  for (const name of plan.names) renamePath(join(staging, name), join(dir, name));
 }
 
 async function writeAdmin(dir: string, { added, backup, context }: InitPlan, nowMs: number): Promise<void> {

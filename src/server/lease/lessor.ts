@@ -238,9 +238,7 @@ export class Lessor {
       fn();
       return;
     }
-    const waiting = this.#revokeWaiters.get(id);
-    if (waiting === undefined) this.#revokeWaiters.set(id, [fn]);
-    else waiting.push(fn);
+    this.#revokeWaiters.getOrInsert(id, []).push(fn);
   }
 
   /** Remaining seconds by the leader's clock, rounded as in etcd. */

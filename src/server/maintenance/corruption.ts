@@ -226,9 +226,7 @@ export class CorruptionMonitor {
         continue;
       }
       answered++;
-      const same = byHash.get(value);
-      if (same === undefined) byHash.set(value, [id]);
-      else same.push(id);
+      byHash.getOrInsert(value, []).push(id);
     }
     if (byHash.size === 1) {
       if (answered < peers.size) {

@@ -13,7 +13,6 @@ import { AlarmMember, AlarmType, Metadata } from '../../api/gen/etcdserverpb.ts'
 import { ConfChangeCodec } from '../../api/gen/raftpb.ts';
 import { ProtoDecodeError } from '../../api/proto-io.ts';
 import { utf8Bytes, utf8Text } from '../../base/bytes.ts';
-import type { DiskError } from '../../base/disk.ts';
 import {
   type ConfState,
   ConfChangeType,
@@ -433,10 +432,9 @@ async function writeRaftState(
     data: encodeV2StoreSnapshot({ members: members.map((m) => ({ ...m, name: '' })), removed: [], version: undefined }),
   });
 
-  let failed: ((error: DiskError) => void) | undefined;
-  const failure = new Promise<never>((_, reject) => (failed = reject));
+  const { promise: failure, reject: onFatal } = Promise.withResolvers<never>();
   const wal = WAL.create(
-    { disk, clock, dir: paths.walDir, log, onFatal: (error) => failed?.(error) },
+    { disk, clock, dir: paths.walDir, log, onFatal },
     Metadata.encode({ NodeID: founding.memberId, ClusterID: founding.clusterId }),
   );
   const entries = members.map((m, i): Entry => {

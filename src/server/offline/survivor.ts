@@ -299,11 +299,10 @@ export function forceSingleMemberCluster(tool: OfflineToolContext, options: Forc
       // is opened.
       if (kind === 'etcd') letGo();
       const markers = new Markers(disk, paths.memberDir, log);
-      let failed: (error: DiskError) => void = () => undefined;
-      const failure = new Promise<never>((_, reject) => (failed = reject));
+      const { promise: failure, reject: onFatal } = Promise.withResolvers<never>();
       const snapshotter = new Snapshotter({ disk, dir: paths.snapDir, log });
       const recovered = openWalAtNewestSnapshot(
-        { disk, clock, dir: paths.walDir, log, acceptsLoss: true, onFatal: (error) => failed(error) },
+        { disk, clock, dir: paths.walDir, log, acceptsLoss: true, onFatal },
         snapshotter,
       );
       const { wal, entries, hardState, metadata, snapshot } = recovered;

@@ -4,7 +4,6 @@
  * downgrade, some set a cluster version on which the older etcd panics.
  */
 import { Metadata } from '../../api/gen/etcdserverpb.ts';
-import type { DiskError } from '../../base/disk.ts';
 import type { Entry } from '../../raft/types.ts';
 import { isV2Entry } from '../apply/v2-request.ts';
 import type { DataDirPaths } from '../bootstrap/data-dir.ts';
@@ -36,10 +35,9 @@ export async function writeTruncatedWal(
   const metadata = { ...position, confState: confStateOfMembers(readStoredMembers(store)) };
   new Snapshotter({ disk, dir: paths.snapDir, log }).saveSync({ metadata, data: encodeSnapshotData(store) });
 
-  let failed: (error: DiskError) => void = () => undefined;
-  const failure = new Promise<never>((_, reject) => (failed = reject));
+  const { promise: failure, reject: onFatal } = Promise.withResolvers<never>();
   const wal = WAL.create(
-    { disk, clock, dir: paths.walDir, log, onFatal: (error) => failed(error) },
+    { disk, clock, dir: paths.walDir, log, onFatal },
     Metadata.encode(Metadata.decode(old.metadata)),
   );
   const rest: Entry[] = old.entries.filter((entry) => entry.Index > position.index);

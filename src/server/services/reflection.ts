@@ -182,9 +182,7 @@ function parseFields(bytes: Uint8Array): Map<number, Uint8Array[]> {
       r.skip(tag);
       continue;
     }
-    const field = out.get(tag >>> 3);
-    if (field === undefined) out.set(tag >>> 3, [r.bytes()]);
-    else field.push(r.bytes());
+    out.getOrInsert(tag >>> 3, []).push(r.bytes());
   }
   return out;
 }

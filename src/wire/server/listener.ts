@@ -17,7 +17,6 @@ import {
 import { stripCurrentTime } from '../../base/certificate-chain.ts';
 import { type Log, silentLog } from '../../base/log.ts';
 import { RepeatLimiter } from './repeat-limiter.ts';
-import { readPeerCertificate } from '../../host/platform/peer-certificate.ts';
 import type { CallPeerInfo } from '../call.ts';
 import { Http1Binding } from '../http/http1.ts';
 import type { HttpHandler, UpgradeHandler } from '../http/http.ts';
@@ -357,7 +356,7 @@ export class ClientListener {
     const decide = (reason: string | undefined): void => {
       if (socket.destroyed) return;
       if (reason !== undefined) {
-        const verified = socket.authorized ? parseAltNames(readPeerCertificate(socket)?.subjectAltName) : {};
+        const verified = socket.authorized ? parseAltNames(socket.getPeerX509Certificate()?.subjectAltName) : {};
         this.#rejected(socket, reason, verified);
         this.#alert(socket, raw);
       } else {

@@ -7,7 +7,6 @@
 import { createHmac } from 'node:crypto';
 import type { TLSSocket } from 'node:tls';
 import { type AeadParameters, aeadTagBytes, sealAead } from '../../host/platform/aead.ts';
-import { readPeerCertificate } from '../../host/platform/peer-certificate.ts';
 import { countTicketsAfterHandshake } from '../../host/platform/runtime.ts';
 
 /** Alert codes. */
@@ -84,7 +83,7 @@ function alertAfterHandshake(
 
 /** The same alert code that Go would choose for this certificate. */
 function chooseAlertCode(socket: TLSSocket): number {
-  if (readPeerCertificate(socket) === undefined) return certificateRequired;
+  if (socket.getPeerX509Certificate() === undefined) return certificateRequired;
   if (socket.authorized) return badCertificate;
   const code = String(socket.authorizationError ?? '');
   if (/EXPIRED|NOT_YET_VALID/.test(code)) return certificateExpired;

@@ -5,6 +5,9 @@
   <groupId>tsetcd.test</groupId>
   <artifactId>zookeeper</artifactId>
   <version>1</version>
+  <properties>
+    <maven.compiler.release>25</maven.compiler.release>
+  </properties>
   <dependencies>
     <dependency>
       <groupId>org.apache.zookeeper</groupId>

@@ -104,5 +104,5 @@ export function row(page: Page, name: string): ReturnType<Page['locator']> {
 }
 
 export function exactly(text: string): RegExp {
-  return new RegExp(`^${text.replace(/[.*+?^${}()|[\]\\]/g, '\\$&')}$`);
+  return new RegExp(`^${RegExp.escape(text)}$`);
 }

@@ -27,7 +27,6 @@ export function issueCertificates(): Certificates {
 }
 
 export interface MemberSettings {
-  readonly node: string;
   readonly dir: string;
   readonly certificates: Certificates;
   /** The port that uses TLS, and requires client certificates. */
@@ -65,7 +64,7 @@ export class Member {
 
   async start(cluster: readonly Member[], more: readonly string[] = []): Promise<void> {
     const { name, url: clientUrl, peerUrl } = this;
-    const { node, dir, certificates, tls } = this.#settings;
+    const { dir, certificates, tls } = this.#settings;
     const initialCluster = cluster.map((member) => `${member.name}=${member.peerUrl}`).join();
     const files = [`cert-file=${name}.crt`, `key-file=${name}.key`, `trusted-ca-file=${certificates.ca}`];
     const words = [
@@ -74,7 +73,7 @@ export class Member {
       ...(tls === undefined ? [] : files.map((flag) => `--${tls === 'peer' ? 'peer-' : ''}${flag}`)),
       ...more,
     ];
-    this.subject = await Subject.start({ name: `member ${name}`, node, dir, words });
+    this.subject = await Subject.start({ name: `member ${name}`, dir, words });
   }
 
   async stop(): Promise<void> {

@@ -23,7 +23,6 @@ export interface Sample {
 
 export interface SubjectOptions {
   readonly name: string;
-  readonly node: string;
   readonly dir: string;
   /** The script and its arguments. */
   readonly words: readonly string[];
@@ -53,10 +52,10 @@ export class Subject {
     this.stop = stop;
   }
 
-  static async start({ name, node, dir, words, needsTerminal = false }: SubjectOptions): Promise<Subject> {
+  static async start({ name, dir, words, needsTerminal = false }: SubjectOptions): Promise<Subject> {
     const path = join(dir, randomUUID().slice(0, 8));
     const server = createServer().listen(path);
-    const direct = [node, ...nodeFlags, ...words];
+    const direct = [process.execPath, ...nodeFlags, ...words];
     const quoted = direct.map((word) => `'${word}'`).join(' ');
     const [file, ...args] = needsTerminal ? ['script', '-qefc', `exec ${quoted}`, '/dev/null'] : direct;
     const env = { ...process.env, ...mallocSettings, SHELL: '/bin/sh', ENDURANCE_CONTROL: path };

@@ -1,6 +1,6 @@
 // @module-tag long
 // Member processes meet the accidents of `accident-table.ts` on a real network, and must survive what etcd survives.
-// TSETCD_FULL=1 runs every row beside etcd, on Node 20, the shipped Node and the compiled executable.
+// TSETCD_FULL=1 runs every row beside etcd, on Node and the compiled executable.
 import { beforeAll, describe, expect, it } from 'vitest';
 import { referenceProgram, scratch } from '../../support/member.ts';
 import { accidents } from './accident-table.ts';

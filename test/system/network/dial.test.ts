@@ -1,6 +1,6 @@
 // @module-tag long
 // Both transports, a command, the gateway and the proxy meet the accidents of `dial-table.ts` beside etcd's Go client.
-// TSETCD_FULL=1 runs every row on Node 20, the shipped Node and the compiled executable, and prints the times.
+// TSETCD_FULL=1 runs every row on Node and the compiled executable, and prints the times.
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it, vi } from 'vitest';

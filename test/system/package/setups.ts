@@ -198,7 +198,7 @@ export const setups: Readonly<Record<string, Setup>> = {
   },
   "sinon's fake timers": { packages: 'sinon', files: { 'main.mjs': underSinon }, script: 'node main.mjs' },
   'TypeScript 5 without skipLibCheck': {
-    packages: 'typescript@5 @types/node@20',
+    packages: 'typescript@5 @types/node@26',
     files: { 'main.ts': typed, 'main.mts': typed },
     script: [
       compile('commonjs', 'node10', 'main.ts'),

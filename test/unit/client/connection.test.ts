@@ -1,5 +1,5 @@
 // Tests FailoverConnection over scripted channels: the options of each attempt, retries and logins.
-import { getEventListeners } from 'node:events';
+import { getEventListeners, getMaxListeners } from 'node:events';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { Auth, Cluster, KV, type MethodDef, Watch } from '../../../src/api/gen/methods.ts';
 import { Code, errors, RpcError, type Status } from '../../../src/api/status.ts';
@@ -11,7 +11,6 @@ import { MemberProbe } from '../../../src/client/failover/hang-detection.ts';
 import type { ClientOptions } from '../../../src/client/options.ts';
 import type { CallOptions, Channel } from '../../../src/wire/channel.ts';
 import { channelClosedStatus, type ChannelOptions } from '../../../src/wire/client/channel-options.ts';
-import { hasNoListenerLimit } from '../../support/listeners.ts';
 import { sleepOrCancel } from '../../../src/client/timers.ts';
 import { typeError } from './type-error.ts';
 import { withReason } from '../../support/error-reason.ts';
@@ -258,7 +257,7 @@ describe('FailoverConnection.call', () => {
       cause: late,
     });
     expect(asked.length).toBe(3);
-    expect(hasNoListenerLimit(abort.signal)).toBe(true);
+    expect(getMaxListeners(abort.signal)).toBe(0);
   });
 
   it('can poll for a leader less often, and gives up after the same time', async () => {
@@ -274,7 +273,7 @@ describe('FailoverConnection.call', () => {
   it('allows many streams to share a signal', async () => {
     const { signal } = new AbortController();
     await make().stream(Watch.watch, { signal });
-    expect(hasNoListenerLimit(signal)).toBe(true);
+    expect(getMaxListeners(signal)).toBe(0);
   });
 
   it('can be aborted during the pause between retries', async () => {

@@ -1,5 +1,5 @@
 // Tests that watches resume after their stream breaks, without missing or repeating events.
-import { getEventListeners } from 'node:events';
+import { getEventListeners, getMaxListeners } from 'node:events';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { WatchResponse, type WatchRequest } from '../../../src/api/gen/etcdserverpb.ts';
 import type { MessageInit } from '../../../src/api/proto-io.ts';
@@ -8,7 +8,6 @@ import { EtcdError, WatchCanceledError } from '../../../src/client/errors.ts';
 import { WatchClient } from '../../../src/client/watch.ts';
 import type { Watcher } from '../../../src/client/watcher.ts';
 import { channelClosedStatus } from '../../../src/wire/client/channel-options.ts';
-import { hasNoListenerLimit } from '../../support/listeners.ts';
 import { ScriptedLayer } from './scripted-layer.ts';
 import { withReason } from '../../support/error-reason.ts';
 
@@ -647,7 +646,7 @@ it('cancelOn cancels a watch on abort, and removes its listener when the watch e
   const abort = new AbortController();
   const [a, b] = [named('a'), named('b')];
   for (const { watcher } of [a, b]) watcher.cancelOn(abort.signal);
-  expect(hasNoListenerLimit(abort.signal)).toBe(true);
+  expect(getMaxListeners(abort.signal)).toBe(0);
   a.watcher.cancel();
   expect(getEventListeners(abort.signal, 'abort').length).toBe(1);
   abort.abort();
