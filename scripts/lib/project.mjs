@@ -6,6 +6,14 @@ import { join } from 'node:path';
 export const top = join(import.meta.dirname, '../..');
 export const manifest = JSON.parse(readFileSync(join(top, 'package.json'), 'utf8'));
 
+// Under an older Node, the build would fail with a syntax error.
+const nodeVersionMin = manifest.engines.node.replace('>=', '');
+const { node, bun, deno } = process.versions;
+if (!bun && !deno && node.localeCompare(nodeVersionMin, 'en', { numeric: true }) < 0) {
+  console.error(`tsetcd does not work with Node ${node}: install Node ${nodeVersionMin} or newer`);
+  process.exit(1);
+}
+
 /** The package's version. A known commit is added (`1.2.3+0a1b2c3d`), unless it is tagged as that release. */
 export function readBuildVersion(dir = top) {
   const { version } = manifest;

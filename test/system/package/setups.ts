@@ -130,7 +130,11 @@ export const setups: Readonly<Record<string, Setup>> = {
     files: main,
     script: `BUN_CONFIG_REGISTRY=${registry} bun add --trust "tsetcd@$GIT_URL"; bun main.mjs`,
   },
-  Deno: { packages: 'deno', files: main, script: 'deno run -A main.mjs' },
+  Deno: {
+    packages: 'deno',
+    files: main,
+    script: 'deno run -A node_modules/tsetcd/bin/tsetcd version >&2; deno run -A main.mjs',
+  },
   'grpc-js overridden with 1.9': overridden('1.9'),
   'grpc-js overridden with 1.12': overridden('1.12'),
   "a resolver in the project's own grpc-js": {
