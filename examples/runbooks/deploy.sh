@@ -18,10 +18,11 @@ fi
 prefix=$1 file=$2
 shift 2
 
-# Name the current context, so that a later `context use` cannot redirect the rollback.
-if [[ -z ${ETCDCTL_ENDPOINTS-}${ETCDCTL_DISCOVERY_SRV-}${TSETCD_CONTEXT-} ]]; then
+# Name the current context, so that a later `context use` cannot redirect the rollback. If the lock was taken in another
+# context, name none, so that `apply` refuses.
+if [[ -z ${ETCDCTL_ENDPOINTS-}${ETCDCTL_DISCOVERY_SRV-}${ETCDCTL_CONTEXT-}${TSETCD_CONTEXT-} ]]; then
   context=$(tsetcd context list -w simple | awk '$1 == "*" { print $2 }')
-  [[ -z $context ]] || export TSETCD_CONTEXT=$context
+  [[ -z $context || $context != "${TSETCD_PARENT_CONTEXT:-$context}" ]] || export TSETCD_CONTEXT=$context
 fi
 
 result=$(tsetcd apply -f "$file" --flatten --to "$prefix" --prune "$prefix" --max-deletes "${MAX_DELETES:-5}" --atomic --yes -w json)

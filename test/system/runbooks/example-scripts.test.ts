@@ -175,6 +175,17 @@ describe('the scripts', { timeout: 180_000 }, () => {
     expect(await bash(maintain)).toMatchObject({ code: 0, stderr: expect.stringContaining('no space left') });
   });
 
+  it('do not pin the current context under a lock of another one', async () => {
+    const result = await bash(`export XDG_CONFIG_HOME=$PWD/two; echo 'a: 1' >site.yml
+      all=$ETCDCTL_ENDPOINTS; unset ETCDCTL_ENDPOINTS
+      for name in staging prod; do tsetcd context add $name --endpoints "$all"; done; tsetcd context use prod
+      for line in 'deploy.sh pinned/ site.yml true' 'verified-snapshot.sh pinned.db' 'rolling-maintenance.sh true'; do
+        tsetcd --context staging lock locks/deploy -- $line
+      done`);
+    expect(result.stderr.match(/the tsetcd that started it uses context staging/g), result.stderr).toHaveLength(3);
+    expect(await client.list('pinned/')).toEqual([]);
+  });
+
   it("use the current context's login, without a notice", async () => {
     onTestFinished(async () => void (await bash('tsetcd auth disable --user root:pw')));
     const result = await bash(`set -e; export XDG_CONFIG_HOME=$PWD/home XDG_CACHE_HOME=$PWD/home
