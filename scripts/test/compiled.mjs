@@ -27,6 +27,7 @@ const shortTests = [
     'two-builds',
   ].map((name) => `system/runtime/${name}`),
   ...['shared-streams', 'supervisor', 'terminal'].map((name) => `system/cli/${name}`),
+  'system/processes/signal-matrix',
   'system/backup/claims',
   'system/terminal/',
   'system/security/member',

@@ -91,6 +91,17 @@ create_cluster() {
   load
 }
 
+# With the default KillMode, systemd signals every process of a unit. A second SIGTERM would end the script's cleanup.
+stop_locked_command() {
+  step "a locked command's cleanup, after $SECONDS s"
+  printf '%s\n' "trap 'sleep 1 && touch cleaned' EXIT" 'touch started' 'sleep 200' >job.sh
+  on 100 systemd-run -q --unit locked --uid ops --working-directory /home/ops tsetcd --context prod lock app/job -- bash job.sh
+  retry 'the locked command' test -e started
+  on 100 systemctl stop locked
+  [ -e cleaned ] || fail 'the cleanup was cut short'
+  [ -z "$(tsetcd --context prod get app/job/ --prefix)" ] || fail 'the lock was not released'
+}
+
 # install_bad_setting LINE CAUSE: install.sh fails twice, and its advice brings the member back.
 install_bad_setting() {
   step "a bad setting, after $SECONDS s"
@@ -277,6 +288,7 @@ unwritable_log=('log-outputs: ["/var/log/tsetcd.log"]' 'read-only file system')
 create_cluster
 case $story in
   short)
+    stop_locked_command
     install_bad_setting "${unwritable_log[@]}"
     boot_without_volumes
     rescue b c

@@ -68,6 +68,20 @@ it('LeaseKeeper continues on a new stream when its stream breaks', async () => {
   expect(lost).toEqual([]);
 });
 
+it('LeaseKeeper repeats a renewal on a new stream, and ignores a late answer to the older one', async () => {
+  const stuck = script.last;
+  await vi.advanceTimersByTimeAsync(900);
+  const repeatedAt = performance.now();
+  kept.repeatRenewal(new AbortController().signal);
+  await vi.advanceTimersByTimeAsync(1);
+  expect(script.last).not.toBe(stuck);
+  for (const stream of [script.last, stuck]) {
+    stream.answer({ header: undefined, ID: 7n, TTL: ttl });
+    await vi.advanceTimersByTimeAsync(1);
+    expect(kept.deadline).toBe(repeatedAt + ttl * 1000);
+  }
+});
+
 it('LeaseKeeper neither renews a stopped lease nor reports it lost', async () => {
   await pass(1000, ttl);
   kept.stop();
