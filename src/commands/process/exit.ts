@@ -12,6 +12,8 @@ export const ExitCode = {
   IO: 6,
   /** `EX_TEMPFAIL` of sysexits.h. etcdctl does not have it. */
   LockLost: 75,
+  /** As in timeout(1), a failure of `lock` itself, where the statuses of its command must stay apart. */
+  NotStarted: 125,
   BadArgs: 128,
 } as const;
 export type ExitCode = (typeof ExitCode)[keyof typeof ExitCode];

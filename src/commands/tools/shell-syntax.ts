@@ -16,10 +16,9 @@ const hereDocument = /^<<(<|-?['"]?\w*['"]?$)/;
 const ownAssignment = /^(ETCDCTL|TSETCD)_\w+=/;
 const limitation = '`shell` has no redirections, pipes or command lists';
 
-/** `put colour #fff` has no comment: only a lone `#` begins one, or a word after a command's key and value. */
+/** `put colour #fff` has no comment: within a line, only a lone `#` begins one. */
 function removeComment(typed: readonly string[]): readonly string[] {
-  const valueAt = Math.max(0, typed.indexOf('put')) + 2;
-  const at = typed.findIndex((word, i) => word === '#' || (word.startsWith('#') && (i === 0 || i > valueAt)));
+  const at = typed.findIndex((word, i) => (i === 0 ? word.startsWith('#') : word === '#'));
   return at < 0 ? typed : typed.slice(0, at);
 }
 
@@ -65,8 +64,7 @@ export function checkShellSyntax(program: CliProgram, line: string, words: reado
   const operators = typed.filter((word) => operatorStart.test(word));
   const [key, end] = findRange(program, words) ?? [];
   const culprit =
-    operators.find((word) => word === end) ??
-    typed.find((word) => word === key && endsCommand(word, end ?? '', words.includes('del')));
+    operators.find((word) => word === end) ?? typed.find((word) => word === key && endsCommand(word, end ?? ''));
   if (culprit !== undefined)
     throw badArgsError(
       `nothing was done: ${quote(culprit)} would make this a range of keys, because ${limitation}. If it is a key, put it in quotes`,
@@ -94,15 +92,13 @@ function checkWordBoundaries(line: string, typed: readonly string[]): void {
 }
 
 /**
- * Whether the first key of a range really ends the command, as in `del KEY; exit`. Bounds that differ only from the
- * operator on, as in `get a| a}`, are keys. An operator inside the word, as in `del KEY|tee log`, counts only for a deletion.
+ * Whether the first key of a range really ends the command, as in `get KEY; exit`. Bounds that differ only from the
+ * operator on, as in `get a| a}`, are keys.
  */
-function endsCommand(key: string, end: string, isDeletion: boolean): boolean {
-  if (markup.test(key)) return false;
-  if (operatorStart.test(key)) return true;
+function endsCommand(key: string, end: string): boolean {
+  if (operatorStart.test(key)) return !markup.test(key);
   const at = key.search(/[;&|>]/);
-  if (at < 0 || (end.startsWith(key.slice(0, at)) && /\W/.test(end.charAt(at)))) return false;
-  return isDeletion || /[;&|>]$/.test(key);
+  return /[;&|>]$/.test(key) && !markup.test(key) && !(end.startsWith(key.slice(0, at)) && /\W/.test(end.charAt(at)));
 }
 
 /** The arguments that a command takes for the bounds of a range; undefined if it names none. */

@@ -27,7 +27,7 @@ const programs = (merged: boolean): Programs => ({
     },
     async run(tool, args, { stdin, ...options }) {
       const { code, out, err } = await runCli(merged && tool === 'util' ? ['util', ...args] : args, {
-        program: merged ? 'tsetcd' : tool === 'util' ? 'etcdutl' : 'etcdctl',
+        program: merged && tool !== 'etcdctl' ? 'tsetcd' : tool === 'util' ? 'etcdutl' : 'etcdctl',
         ...options,
         ...(stdin === undefined ? {} : { stdin }),
       });

@@ -7,13 +7,14 @@ import {
   readFileSync,
   rmSync,
   statSync,
+  symlinkSync,
   truncateSync,
   writeFileSync,
   appendFileSync,
 } from 'node:fs';
 import { get as httpGet } from 'node:http';
 import { get as httpsGet } from 'node:https';
-import { join } from 'node:path';
+import { join, resolve as resolvePath } from 'node:path';
 import { freePorts, scratch, spawnServer } from '../../support/member.ts';
 import { sleep, until } from '../../support/wait.mjs';
 import type { Scenario, Step } from './corpus.ts';
@@ -35,7 +36,7 @@ export interface InProcessPrograms {
   /** Starts a member with these `server` flags. Resolves with a function that stops it. */
   start(flags: readonly string[]): Promise<() => Promise<void>>;
   run(
-    tool: 'control' | 'util',
+    tool: 'control' | 'util' | 'etcdctl',
     args: readonly string[],
     options: { cwd: string; env: NodeJS.ProcessEnv; stdin: Buffer | undefined },
   ): Promise<{ readonly exit: number; readonly stdout: Buffer; readonly stderr: Buffer }>;
@@ -153,6 +154,17 @@ const isRefusedSubcommand = (step: Step, got: { exit?: unknown; stderr?: Buffer 
   step.cmp?.stdout !== undefined &&
   got.exit === 1 &&
   /^(Error: unknown command|Unknown help topic) /.test(String(got.stderr));
+
+/** Under the name `tsetcd`, a count needs no `-w fields`. Such a step runs under the name `etcdctl`. */
+const isPlainCount = ({ run = [] }: Step): boolean =>
+  run.includes('--count-only') && !run.some((word) => word.endsWith('fields'));
+
+/**
+ * Detects what `tsetcd` refuses before it sends anything: an extra word, a range without `--range`, or no endpoint. Such
+ * a step runs again under the name `etcdctl`.
+ */
+const isRefusedAsTsetcd = (stderr: Buffer): boolean =>
+  /^Error: (unexpected argument |nothing was deleted: .* add --range|etcdclient: no available)/m.test(String(stderr));
 
 interface Server {
   readonly name: string;
@@ -396,9 +408,18 @@ export class ScenarioRun {
     return { args, env, stdin };
   }
 
-  #launch(step: Step): Command {
+  /** The words that start our program under the name `etcdctl`. */
+  #linkEtcdctl(): readonly string[] {
+    const { control } = this.#programs;
+    const link = join(this.#place.dir, 'etcdctl');
+    if (!existsSync(link)) symlinkSync(resolvePath(control.at(-1) ?? ''), link);
+    return control.with(-1, link);
+  }
+
+  #launch(step: Step, asEtcdctl: boolean): Command {
     const { args, env, stdin } = this.#line(step);
-    const words = [...(step.tool === 'utl' ? this.#programs.util : this.#programs.control), ...args];
+    const control = asEtcdctl ? this.#linkEtcdctl() : this.#programs.control;
+    const words = [...(step.tool === 'utl' ? this.#programs.util : control), ...args];
     return new Command(words, { cwd: this.#place.dir, env, stdin, keepOpen: step.stdin_open === true });
   }
 
@@ -525,19 +546,21 @@ export class ScenarioRun {
     return command;
   }
 
-  async #runStep(step: Step): Promise<void> {
-    const { inProcess } = this.#programs;
+  async #runStep(step: Step, asEtcdctl = this.#programs.merged && isPlainCount(step)): Promise<void> {
+    const { inProcess, merged } = this.#programs;
+    const mustRepeat = (stderr: Buffer): boolean => merged && !asEtcdctl && isRefusedAsTsetcd(stderr);
     if (inProcess !== undefined) {
       const { args, env, stdin } = this.#line(step);
-      const said = await inProcess.run(step.tool === 'utl' ? 'util' : 'control', args, {
+      const said = await inProcess.run(step.tool === 'utl' ? 'util' : asEtcdctl ? 'etcdctl' : 'control', args, {
         cwd: this.#place.dir,
         env,
         stdin,
       });
+      if (mustRepeat(said.stderr)) return this.#runStep(step, true);
       this.#capture(step, said.stdout.toString('utf8'));
       return this.#compare(step, said);
     }
-    const command = this.#launch(step);
+    const command = this.#launch(step, asEtcdctl);
     if (step.background !== undefined) {
       this.#background.set(step.background, command);
       if (step.settle === true) await sleep(this.#settleMs);
@@ -550,6 +573,7 @@ export class ScenarioRun {
       this.#report(step, 'time', 'an end', 'still running');
       return;
     }
+    if (mustRepeat(command.err)) return this.#runStep(step, true);
     this.#capture(step, command.out.toString('utf8'));
     this.#compare(step, { exit, stdout: command.out, stderr: command.err });
   }

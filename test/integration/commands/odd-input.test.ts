@@ -11,7 +11,7 @@ const openWorkspace = (): Workspace => new Workspace(cli.member.endpoints.join()
 
 it('`du` lists 150,000 prefixes', async () => {
   const kvs = Array.from({ length: 150_000 }, (_, i) => ({ key: Buffer.from(`${i}/x`), value: '' }));
-  vi.spyOn(rangeParts, 'readRangeInParts').mockReturnValueOnce([{ kvs }] as never);
+  vi.spyOn(rangeParts, 'readRangesInParts').mockReturnValueOnce([{ kvs }] as never);
   expect(await cli.ok(['du', '--now'])).toContain('150000  total');
 });
 

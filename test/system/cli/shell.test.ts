@@ -41,7 +41,7 @@ describe('`tsetcd shell`', { timeout: 120_000 }, () => {
       ['put typed', 'Ctrl-C cancels', '\x03', 'canceled'],
       ['put typed', 'Ctrl-C cancels', 'one\n\x04', 'OK'],
       ['put typed', 'Ctrl-C cancels', 'two\n\x04', 'OK'],
-      ['del t u', 'avoid the delay', '\x03', 'canceled'],
+      ['del typed --confirm', '[y/N]', '\x03', 'canceled'],
     ] as const) {
       await terminal.waitForOutput('tsetcd> ');
       terminal.type(`${line}\r`);

@@ -1,11 +1,12 @@
-// Checks that docs/reference/errors.md lists exactly the existing exit codes and `doctor` findings. Error reasons need
-// no check, because their reference is generated.
+// Checks that docs/reference/errors.md lists exactly the existing exit codes, reasons and `doctor` findings.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { ExitCode as CommandExit } from '../../../src/commands/process/exit.ts';
 import { ExitCode as MemberExit } from '../../../src/host/process.ts';
 import { repoRoot } from '../../support/member.ts';
+import { errors } from '../../../src/api/status.ts';
+import { findReasons } from './source-reasons.ts';
 
 const sections = new Map(
   readFileSync(join(repoRoot, 'docs/reference/errors.md'), 'utf8')
@@ -28,6 +29,21 @@ it('the error reference lists exactly the findings of doctor', () => {
   );
   expect(findings.size).toBeGreaterThan(40);
   expect(firstColumn('Findings of doctor').sort()).toEqual([...findings].sort());
+});
+
+it("the error reference lists exactly the reasons of the scripting guide's chores", () => {
+  const commands = 'cli/run kv/put kv/get kv/del kv/txn kv/wait data/apply concurrency/lock cluster/endpoint-health';
+  const found = findReasons(
+    commands.split(' ').map((name) => `src/commands/${name}.ts`),
+    (file) => /^src\/(commands|bulk|base)\//.test(file),
+  );
+  // An error with a member's status as its cause is printed with that status's name.
+  found.delete('noAnswer');
+  // The library's error table has the names of the members' errors, and of failed connections.
+  const isOwn = (reason: string): boolean => !(reason in errors) && !['connectionLost', 'unreachable'].includes(reason);
+  const listed = firstColumn('Reasons').flatMap((cell) => /^`(\w+)`$/.exec(cell)?.[1] ?? []);
+  expect(found.size).toBeGreaterThan(100);
+  expect(listed.filter(isOwn).sort()).toEqual([...found].filter(isOwn).sort());
 });
 
 it('the error reference lists every exit code', () => {

@@ -228,6 +228,7 @@ export const exampleSettings: readonly (readonly [RegExp, ExampleSettings])[] = 
   [/^lease keep-alive \w/, { isRunning: /keepalived/ }],
   [/^diff/, { status: 1 }],
   [/^import/, { before: ['export config/ --output=config.jsonl'] }],
+  [/--if-value=blue/, { before: ['put deploy/live blue'] }],
   [/^undelete/, { before: ['del config/app'] }],
   [/^txn --interactive/, { stdin: '\nput k v\n\n\n' }],
   [

@@ -5,7 +5,7 @@ import { converse, ctrl, startTerminalFixture } from './fixture.ts';
 let fixture: Awaited<ReturnType<typeof startTerminalFixture>>;
 beforeAll(async () => void (fixture = await startTerminalFixture()));
 
-it.each(['watch kept --rev 1', 'del kept z'])(
+it.each(['watch kept --rev 1', 'wait kept/'])(
   'Ctrl-C during `%s` drops the queued lines, and the next paste runs',
   async (line) => {
     await fixture.client.put('kept', 'v');
@@ -13,7 +13,7 @@ it.each(['watch kept --rev 1', 'del kept z'])(
     await converse(
       terminal,
       ['tsetcd> ', `${line}\rdel kept\r`],
-      [line.startsWith('del') ? 'Warning' : 'PUT', ctrl('c')],
+      [line.startsWith('wait') ? 'hint:' : 'PUT', ctrl('c')],
       ['tsetcd> ', `put joined \\\r  '${line}'\rexit\r`],
     );
     await terminal.exit;

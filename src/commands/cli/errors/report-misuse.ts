@@ -8,7 +8,7 @@ import { UnknownFlagError, type FlagError } from '../flags/flag-errors.ts';
 import type { ParsedFlags } from '../flags/flags.ts';
 import { formatCommandHelp } from '../help.ts';
 import { isEtcdToolName, type CliProgram } from '../invocation.ts';
-import { formatCommandPath, type CommandPath } from '../spec.ts';
+import { findTrait, formatCommandPath, type CommandPath } from '../spec.ts';
 import { explainFormerName, usageHint } from './usage-hints.ts';
 import { serverFlagTable } from '../../../server/config/flag-table.ts';
 
@@ -63,8 +63,8 @@ const wantsJsonErrors = ({ name, env }: CliProgram, argv: readonly string[]): bo
   (env['ETCDCTL_ERROR_FORMAT'] === 'json' ||
     argv.some((word, i) => word === '--error-format=json' || (word === '--error-format' && argv[i + 1] === 'json')));
 
-function printJsonError(error: string, reason: string, hint: string | undefined): void {
-  writeStderr(`${JSON.stringify({ error, exit: ExitCode.Error, reason, hint })}\n`);
+function printJsonError(error: string, reason: string, hint: string | undefined, exit: number = ExitCode.Error): void {
+  writeStderr(`${JSON.stringify({ error, exit, reason, hint })}\n`);
 }
 
 function report(
@@ -74,7 +74,7 @@ function report(
   hint: string | undefined,
 ): void {
   if (isEtcdToolName(program.name)) writeStderr(`Error: ${error}\n${formatCommandHelp(program, path, 'usage')}\n`);
-  else if (wantsJsonErrors(program, argv)) printJsonError(error, reason, hint);
+  else if (wantsJsonErrors(program, argv)) printJsonError(error, reason, hint, findTrait(path, 'errorStatus'));
   else
     writeStderr(
       `Error: ${error}\n${hint === undefined ? '' : `hint: ${hint}\n`}Run '${formatCommandPath(program.name, path)} --help' for usage.\n`,

@@ -50,7 +50,7 @@ describe('a denial', () => {
     ['--namespace=billing/ get a', 'read access to the key "billing/a"'],
     ['del a c --range --prev-kv', 'read and write access to the range ["a", "c")'],
     ['apply -f app.yaml', 'write access to the key "config/a".'],
-    ['tree', 'read access to all keys'],
+    ['tree *', 'read access to all keys'],
     ['watch billing/ --prefix', 'read access to the prefix "billing/"'],
     ['lock billing/job', 'read and write access to the prefix "billing/job/"'],
     ['elect --listen billing/job', 'read access to the prefix "billing/job/"'],

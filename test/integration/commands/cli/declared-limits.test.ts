@@ -11,10 +11,14 @@ const commands = listCommands(clientRootCommand);
 
 describe('argsMax', () => {
   it.each(commands.filter(({ spec }) => spec.argsMax !== undefined))(
-    '$name exits with status 128 for a surplus argument',
+    '$name refuses a surplus argument',
     async ({ spec, name, line }) => {
       const result = await runCli([...line, ...Array(spec.argsMax + 1).fill('word')]);
-      expect(result).toMatchObject({ code: 128, stdout: '', stderr: expect.stringContaining(`Error: ${name} `) });
+      expect(result).toMatchObject({
+        code: spec.errorStatus ?? 128,
+        stdout: '',
+        stderr: expect.stringContaining(`Error: ${name} `),
+      });
     },
   );
 
@@ -29,10 +33,14 @@ describe('argsMax', () => {
 
 describe('formats', () => {
   it.each(commands.filter(({ spec }) => spec.formats !== undefined))(
-    '$name exits with status 4 for an undeclared format',
+    '$name refuses an undeclared format',
     async ({ spec, line }) => {
       const result = await runCli([...line, ...(spec.argsMax === 0 ? [] : ['word']), '-w', 'fields']);
-      expect(result).toMatchObject({ code: 4, stdout: '', stderr: expect.stringContaining('output format') });
+      expect(result).toMatchObject({
+        code: spec.errorStatus ?? 4,
+        stdout: '',
+        stderr: expect.stringContaining('output format'),
+      });
     },
   );
 });

@@ -63,6 +63,7 @@ const closed: Record<string, readonly { line: string; selects?: true }[]> = {
   'make-mirror --prefix': [{ line: 'make-mirror --sync --prefix % --dest-prefix web/ --dry-run SELF' }],
   rename: [{ line: 'rename % web/ --dry-run', selects: true }, { line: 'rename web/ %' }],
   render: [{ line: 'render % --template-file all.tmpl', selects: true }],
+  'wait --prefix': [{ line: 'wait % --prefix --for 0s' }],
   rollback: [{ line: 'rollback % --to=1 --dry-run', selects: true }],
 };
 /** These only show keys, and match plain bytes. */
@@ -221,7 +222,13 @@ describe('an empty value of a flag that etcd lacks', () => {
 
   it('is allowed only where it has a meaning', () => {
     const allowed = flags.filter(({ isAllowed }) => isAllowed).map(({ place }) => place);
-    expect(allowed.sort()).toEqual(['register --as', 'top --prefix', 'wait --value']);
+    expect(allowed.sort()).toEqual([
+      'del --if-value',
+      'put --if-value',
+      'register --as',
+      'top --prefix',
+      'wait --value',
+    ]);
   });
 
   it('is refused everywhere else', async () => {
@@ -232,7 +239,7 @@ describe('an empty value of a flag that etcd lacks', () => {
       const required = (spec.required ?? []).map((name) => `--${name}=1`);
       const args = Array.from({ length: spec.argCount ?? 0 }, () => spec.validArgs?.[0] ?? 'a');
       expect(await cli.run([...words, ...args, ...required, `${flag}=`], { cwd: dir }), place).toMatchObject({
-        code: 128,
+        code: spec.errorStatus ?? 128,
         stderr: expect.stringContaining(`${flag} is empty: give it a value, or `),
       });
     }

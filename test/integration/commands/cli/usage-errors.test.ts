@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { diagnoseEndpointTypo } from '../../../../src/commands/cli/errors/explain-error.ts';
 import { CliFixture } from '../../../support/command-line.ts';
+import { exitsWith } from '../../../support/error-reason.ts';
 import { scratch } from '../../../support/scratch.ts';
 import { repoRoot } from '../../../support/member.ts';
 import { adviseOnFlagError } from '../../../../src/commands/server/flag-mistake.ts';
@@ -26,13 +27,28 @@ describe('extra arguments', () => {
     [['put', 'words', 'a', 'b'], undefined],
     [['get', 'words', 'a', 'b'], undefined],
     [['txn'], '\nput words a b\n\n\n'],
-  ])('of %j get a warning on a terminal, except as etcdctl', async (words, stdin) => {
-    expect(await cli.run(words, { stdin, terminal: true })).toMatchObject({
-      code: 0,
-      stderr: expect.stringMatching(/^Warning: .*"b"/) as string,
-    });
-    expect(await cli.run(words, { stdin })).toMatchObject({ code: 0, stderr: '' });
-    expect(await cli.run(words, { stdin, terminal: true, program: 'etcdctl' })).toMatchObject({ code: 0, stderr: '' });
+    [['put', 'words', 'issue', '#42'], undefined],
+    [['txn'], '\n\nget words a b\n\n'],
+  ])('of %j are an error, except as etcdctl', async (words, stdin) => {
+    await cli.put({ words: 'before' });
+    expect(await cli.failure(words, { stdin })).toEqual(exitsWith(128, 'unexpectedArguments', 'in quotes'));
+    expect(await cli.pairs('words')).toEqual({ words: 'before' });
+    expect(await cli.run(words, { stdin, program: 'etcdctl' })).toMatchObject({ code: 0, stderr: '' });
+  });
+
+  it('may be a comment that begins with a lone #', async () => {
+    await cli.ok(['put', 'c/line', '1', '#', 'why']);
+    await cli.ok(['txn'], { stdin: '\nput c/txn 2 # why\n\n\n' });
+    expect(await cli.pairs('c/')).toEqual({ 'c/line': '1', 'c/txn': '2' });
+  });
+
+  it('of del are a range only with --range, in a dry run, or in a transaction', async () => {
+    await cli.put({ 'r/1': '', 'r/2': '', 'r/3': '' });
+    for (const flags of [[], ['--yes'], ['--max-deletes=9']])
+      expect(await cli.failure(['del', 'r/', 'r0', ...flags])).toEqual(exitsWith(128, 'rangeFlagRequired', '--range'));
+    expect(await cli.ok(['del', 'r/', 'r0', '--dry-run'])).toContain('3 keys');
+    expect(await cli.ok(['del', 'r/', 'r/2', '--range'])).toBe('1\n');
+    expect(await cli.ok(['txn'], { stdin: '\ndel r/ r0\n\n\n' })).toBe('SUCCESS\n\n2\n');
   });
 
   it.each(['put s/a {"port": 80}\n', 'put s/a "unclosed\n', 'txn\n\nput s/a b c\n\n\n'])(

@@ -57,11 +57,15 @@ describe('doctor', () => {
     const away = await runCli(['doctor', `--endpoints=${unreachableEndpoint}`, '--command-timeout=1s']);
     expect(away.code).toBe(2);
     expect(away.stdout).toContain(`critical: 1 problem\ncritical  ${unreachableEndpoint}: nothing listens there`);
-    expect(await cli.fails(['doctor', 'x'])).toMatchObject({ code: 128 });
-    expect(await cli.fails(['doctor', '--fail-on=info'])).toMatchObject({ code: 128 });
-    expect(await cli.fails(['doctor', '-w', 'table'])).toMatchObject({ code: 4 });
+    expect(await cli.fails(['doctor', 'x'])).toMatchObject({ code: 3 });
+    expect(await cli.fails(['doctor', '--fail-on=info'])).toMatchObject({ code: 3 });
+    for (const flag of ['--context=typo', '--endpoints=', '--nope'])
+      expect(await cli.failure(['doctor', flag], { env: { ETCDCTL_ENDPOINTS: undefined } }), flag).toMatchObject({
+        code: 3,
+      });
+    expect(await cli.fails(['doctor', '-w', 'table'])).toMatchObject({ code: 3 });
     expect(await runCli(['doctor', '--endpoints=,'])).toMatchObject({
-      code: 2,
+      code: 3,
       stderr: 'Error: no endpoint is given\n',
     });
     const file = join(dir, 'no.pem');

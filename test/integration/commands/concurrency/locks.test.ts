@@ -66,7 +66,7 @@ it('`locks` shows the user to all who may read the lock, and the address only to
   await ok(`lease keep-alive --once ${await enqueue('jobs/a', ' --user=ann:pw')} --user=ann:pw`);
   expect(await ok('locks jobs/ --user=root:pw')).toMatch(/user ann, renewed from 127\.0\.0\.1:\d+\n$/);
   expect(await ok('locks jobs/ --user=ann:pw')).toMatch(/user ann\n$/);
-  expect((await cli.fails(['locks', '--user=ann:pw'])).error).toContain('permission denied');
+  expect((await cli.fails(['locks', '*', '--user=ann:pw'])).error).toContain('permission denied');
 });
 
 it('a waiting `lock` names the holder once on a terminal, and is silent in a script', async () => {

@@ -18,8 +18,8 @@ it.each([
   'etcdctl del --range -- /a >log',
   'del --range /a; exit',
   'del --range >log z',
-  'del --range /a|tee log',
-  'del --range /a&&echo ok',
+  'del /a|tee log',
+  'del /a&&echo ok',
   'get /a | cat',
   'role grant-permission r read /a >log',
 ])('`%s` is refused', async (line) => {
