@@ -57,12 +57,8 @@ if [ -n "$add_members" ]; then
 fi
 
 echo 'Waiting for all members…'
-deadline=$(($(date +%s) + 120))
-until status=$(tsetcd endpoint health 2>&1 && tsetcd auth status 2>&1); do
-  [ "$(date +%s)" -lt $deadline ] || fail "$status
+status=$(tsetcd endpoint health --wait 2m 2>&1 && tsetcd auth status 2>&1) || fail "$status
 Check each machine with journalctl -u tsetcd, delete the directories of removed members, and run this script again."
-  sleep 1
-done
 
 if ! echo "$status" | grep -q 'Authentication Status: false'; then
   :

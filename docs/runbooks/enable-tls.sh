@@ -12,7 +12,7 @@ restart() {
   writes=$((writes + 1))
   retry "a write without $NAME" etcdctl put "written/$writes" yes
   eval "start $NAME \$FLAGS ${line#*FLAGS}"
-  retry 'all members to be healthy' etcdctl endpoint health
+  tsetcd endpoint health --wait 3m >/dev/null
 }
 
 step 'three members without TLS'

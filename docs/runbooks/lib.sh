@@ -196,7 +196,7 @@ retry() {
 }
 
 # healthy NAME: waits until the member answers and knows a leader.
-healthy() { retry "$1 to be healthy" at "$1" etcdctl endpoint health; }
+healthy() { at "$1" tsetcd endpoint health --wait 3m >/dev/null || fail "waited three minutes for $1 to be healthy"; }
 
 # id_of NAME: the member id in hex, as `etcdctl member` expects it.
 id_of() { etcdctl member list | awk -F ', ' -v name="$1" '$3 == name { print $1 }'; }

@@ -15,12 +15,13 @@ fail() {
 }
 
 wait_until_healthy() {
-  local deadline=$((SECONDS + ${WAIT_SECONDS:-120})) report
-  until report=$(tsetcd endpoint health --endpoints "$all" 2>&1); do
+  local deadline=$((SECONDS + ${WAIT_SECONDS:-120})) limit=0 report
+  until report=$(tsetcd endpoint health --endpoints "$all" --wait "${limit}s" 2>&1); do
     # Members that only lack space still form a quorum, and the maintenance may be what raises their quota.
     [[ $(grep -cE 'Active Alarm\(s\): (NOSPACE ?)+$' <<<"$report") != "${#urls[@]}" ]] || return 0
     ((SECONDS < deadline)) || fail "$report"$'\n'"Stopped $1: the cluster is not healthy."
-    sleep 1
+    # --wait does not accept that alarm, so it gets all the time only if there is none.
+    if [[ $report == *NOSPACE* ]]; then limit=1; else limit=$((deadline - SECONDS)); fi
   done
 }
 
