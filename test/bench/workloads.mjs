@@ -6,6 +6,7 @@ import { sleep } from '../support/wait.mjs';
 import { authChange } from './auth-change.mjs';
 import { breadth } from './breadth/breadth.mjs';
 import { catchUp } from './catch-up.mjs';
+import { choresWorkload } from './chores.mjs';
 import { controlPlane } from './control-plane.mjs';
 import { largeStore } from './large-store.mjs';
 import { libraryGets } from './library-gets.mjs';
@@ -197,6 +198,7 @@ export function workloadsFor(count) {
     'put-cost': putCost(count),
     'auth-change': authChange(count),
     breadth: breadth(count),
+    chores: choresWorkload(count),
     ...controlPlane(count),
     ...muchAtOnce(count),
     ...catchUp(count),
