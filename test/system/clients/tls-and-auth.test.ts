@@ -21,6 +21,7 @@ const file = (name: string): string => join(pki, name);
 const tsetcd = (...args: string[]): Promise<RunResult> => run(launcher, [program, ...args]);
 const lines = (r: RunResult, word: string): string[] => r.stdout.split('\n').filter((l) => l.startsWith(`${word} `));
 const nodeClient = join(repoRoot, '.cache/reference/node');
+const python = join(repoRoot, '.cache/reference/python/bin/python');
 const started: MemberProcess[] = [];
 const kinds = (['tsetcd', 'etcd'] as const).filter((k) => k === 'tsetcd' || referenceProgram('etcd') !== undefined);
 /** For each server kind, a URL that requires client certificates (`strict`) and one that does not (`open`). */
@@ -175,6 +176,12 @@ describe.each(kinds)('a member of %s', (kind) => {
       const r = await run(clientcheck, [...args, '-only', 'login']);
       expect(r.stdout, r.stderr).toBe('ok login\n');
     }
+  }, 120_000);
+
+  it.skipIf(!existsSync(python))('serves PyPI etcd3 by password, although it sends its token twice', async () => {
+    const check = join(import.meta.dirname, 'python/login.py');
+    const r = await run(python, [check, new URL(at().strict).port, pki, 'alice', 'wonderland']);
+    expect(r.stdout, r.stderr).toBe('ok login\n');
   }, 120_000);
 
   it('serves npm etcd3 by certificate and by password', async () => {

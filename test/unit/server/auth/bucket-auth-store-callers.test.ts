@@ -220,3 +220,43 @@ it('RoleGet reports read-write permission on all keys for the root role', () => 
   const [perm] = AuthRoleGetResponse.decode(Buffer.concat(apply(store, { authRoleGet: { role: 'root' } }).body)).perm;
   expect([perm?.permType, perm?.key.length, [...perm!.rangeEnd]]).toEqual([2, 0, [0]]);
 });
+
+describe('BucketAuthStore and JWTs', () => {
+  /** A store in which root has this hash, and every token is root's from revision 3, with another member's stamp. */
+  function makeJwtStore(hash: string): BucketAuthStore {
+    const info = () => ({ username: 'root', revision: 3, passwordStamp: 'of another hash' });
+    const store = makeStore({ tokens: { ...tokens, info }, hasher: { ...plainHasher, compare: (_, __, done) => done(undefined, true) } });
+    change(store, { authUserAdd: { name: 'root', hashedPassword: btoa(hash) } });
+    change(store, { authUserGrantRole: { user: 'root', role: 'root' } });
+    change(store, { authEnable: {} });
+    return store;
+  }
+  const change = (store: BucketAuthStore, request: RaftRequest) =>
+    store.apply(InternalRaftRequest.decode(InternalRaftRequest.encode(request)));
+  const identify = (store: BucketAuthStore) =>
+    store.authInfo(new Map([['token', ['jwt', 'jwt']]]), { address: '', commonName: undefined, viaGateway: false });
+
+  it("accepts a token after an unrelated change, although etcd 3.4 gave each member another hash", () => {
+    const store = makeJwtStore('hash');
+    change(store, { authRoleAdd: { name: 'other' } });
+    expect(identify(store)).toMatchObject({ error: undefined, info: { username: 'root' } });
+  });
+
+  it('judges a token by its stamp if a snapshot has replaced the changes since the login', () => {
+    const store = makeJwtStore('hash');
+    change(store, { authRoleAdd: { name: 'other' } });
+    store.restore();
+    expect(identify(store).error).toBe(errors.invalidAuthToken);
+  });
+
+  it.each([
+    ['$2a$10$hash', true],
+    ['$2a$04$hash', false],
+  ])('keeps the hash %s for the same password, unless its cost is too low', async (hash, isKept) => {
+    const request = { authUserChangePassword: { name: 'root', password: 'same' } };
+    const prepared = await new Promise<RaftRequest | undefined>((resolve) =>
+      makeJwtStore(hash).prepare(request, (_, result) => resolve(result)),
+    );
+    expect(prepared?.authUserChangePassword?.hashedPassword === btoa(hash)).toBe(isKept);
+  });
+});

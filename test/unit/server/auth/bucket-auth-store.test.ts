@@ -390,7 +390,7 @@ describe('BucketAuthStore: passwords', () => {
     const store = withUsers(makeStore({ hasher }));
     const outcomes: (Status | undefined)[] = [];
     store.prepare({ authenticate: { name: 'u', password: 'p' } }, (error) => outcomes.push(error));
-    apply(store, { authUserChangePassword: { name: 'u', password: 'other' } });
+    plainHasher.hash('other', 4, (_, hash) => apply(store, { authUserChangePassword: { name: 'u', hashedPassword: btoa(hash) } }));
     waiting.shift()?.();
     expect(outcomes).toEqual([]);
     waiting.shift()?.();
