@@ -12,7 +12,7 @@ import {
 import { KeyValue } from '../../api/gen/mvccpb.ts';
 import { KV, Watch, type MethodDef } from '../../api/gen/methods.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
-import { Code, RpcError, type Status } from '../../api/status.ts';
+import { Code, noConnectionStatus, RpcError, type Status } from '../../api/status.ts';
 import { asBuffer, emptyBytes, keyAfter, prefixEnd } from '../../base/bytes.ts';
 import type { Clock } from '../../base/clock.ts';
 import { isValidUtf8 } from '../../base/text/quote.ts';
@@ -191,7 +191,8 @@ export class KvExchange {
         else reject(new RpcError(outcome));
       };
       const timer = this.#host.clock.after(this.#request.waitMs, () => finish(false));
-      stream.onEnd = (status) => finish(status.code === Code.OK || status);
+      // A stream that has lost access ends like a lost connection. The next read reports the real cause.
+      stream.onEnd = (status) => finish(status.code === Code.OK || status === noConnectionStatus || status);
       stream.onMessage = ({ events, canceled, compactRevision, cancelReason }) => {
         if (events.length > 0 || compactRevision > 0) finish(true);
         else if (canceled) finish({ code: Code.Unavailable, message: cancelReason });

@@ -13,8 +13,9 @@
  */
 import type { ResponseHeader } from '../../api/gen/etcdserverpb.ts';
 import type { Event } from '../../api/gen/mvccpb.ts';
-import { Code, errors, RpcError, type Status } from '../../api/status.ts';
+import { Code, errors, noConnectionStatus, RpcError, type Status } from '../../api/status.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
+import { parseWatchCancelReason } from '../../client/errors.ts';
 import { isStaleTokenCancelReason, type WatchClient } from '../../client/watch.ts';
 import type { WatchBatch, Watcher } from '../../client/watcher.ts';
 import type { CallLayer } from '../../client/layers/layer.ts';
@@ -339,10 +340,10 @@ export class WatchBroadcast {
   }
 
   /** Ends the clients' streams while their positions are known, and then removes the watches that they have parked. */
-  #onStaleToken(watcher: Watcher): void {
+  #sendClientsAway(watcher: Watcher, status: Status): void {
     // The watcher also knows of the progress notifications that it requested by itself.
     this.nextRevision = Math.max(this.nextRevision, watcher.nextRevision);
-    for (const r of [...this.#receivers]) r.failed(tokenExpiredStatus, true);
+    for (const r of [...this.#receivers]) r.failed(status, true);
     for (const r of [...this.#receivers]) this.remove(r);
   }
 
@@ -350,7 +351,10 @@ export class WatchBroadcast {
     if (this.#isClosed) return;
     const by = watcher.canceledBy;
     const reason = by?.cancelReason ?? (error instanceof RpcError ? error.status.message : '');
-    if (isStaleTokenCancelReason(reason)) return this.#onStaleToken(watcher);
+    if (isStaleTokenCancelReason(reason)) return this.#sendClientsAway(watcher, tokenExpiredStatus);
+    // As at a member, the whole stream ends: some clients report a refused watch, but not a cancelled one.
+    if (by !== undefined && parseWatchCancelReason(reason) === 'permissionDenied')
+      return this.#sendClientsAway(watcher, noConnectionStatus);
     this.#stop();
     const receivers = [...this.#receivers];
     this.#receivers.clear();

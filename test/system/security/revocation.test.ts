@@ -63,6 +63,11 @@ const changes: readonly Change[] = [
   { title: 'auth enable, without a user', keepsAccess: false, precedesAuth: 'none' },
   { title: 'auth enable, with a certificate user', keepsAccess: true, precedesAuth: 'own' },
   { title: "other users' changes", keepsAccess: true },
+  {
+    title: 'setting the same password',
+    keepsAccess: true,
+    before: ({ root, name }) => root.call(rpc.Auth.userChangePassword, { name, password }),
+  },
   { title: 'revoking and granting the role', keepsAccess: true, before: revokeRole, after: grantRole },
   {
     title: 'revoking and granting the permission',
@@ -321,5 +326,13 @@ describe.each(['simple', 'jwt'])('with %s tokens', (kind) => {
 
   it.each(titled.filter(([, , { change }]) => change.keepsAccess))('%s survives %s', async (_, __, { key }) => {
     expect((await settle(key)).text).toContain(secret);
+  });
+
+  it.each([
+    ['changing the password', 'invalid auth token'],
+    ['revoking the permission', 'permission denied'],
+  ])('a waiting GET of /kv names the cause after %s', async (title, cause) => {
+    const { key } = cells.find(({ change, route }) => change.title === title && route.title.includes('/kv'))!;
+    expect((await settle(key)).text).toContain(cause);
   });
 });

@@ -671,6 +671,14 @@ describe('watch proxy cancellation', () => {
     },
   );
 
+  it('ends the client stream when a member refuses to resume a watch for lack of permission', async () => {
+    const a = client({ token: 'ann' });
+    await create(a);
+    const cancelReason = formatGrpcStatus(errors.permissionDenied);
+    stream().respond({ created: true, canceled: true, watchId: -1, cancelReason, ...header(10) });
+    expect(a.status).toMatchObject({ code: Code.Unavailable });
+  });
+
   it('resumes a quiet watch after a compaction, when its client returns with a new token', async () => {
     await create(client({ token: 'old' }));
     confirm(0);
