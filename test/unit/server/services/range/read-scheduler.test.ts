@@ -165,6 +165,24 @@ describe('scheduling of unbounded ranges', { timeout: 60_000 }, () => {
     expect(lane.largeReads).toBe(0);
   });
 
+  it('answers a txn that returns no keys on a congested connection', async () => {
+    const request = TxnRequest.create();
+    let answer: TxnResponse | undefined;
+    const call = {
+      connectionLoad: Object.assign(new Connection(), { congested: true }),
+      congested: true,
+      method: KV.txn,
+      metadata: new Map(),
+      peer: { address: 'test', commonName: undefined, viaGateway: false },
+      request,
+      requestBytes: TxnRequest.encode(request),
+      cancelled: false,
+      replyEncoded: (parts: readonly Uint8Array[]) => (answer = TxnResponse.decode(Buffer.concat(parts))),
+    };
+    services.table.unary.get(KV.txn.path)?.handler(call as unknown as UnaryCall<unknown, unknown>);
+    expect(await until(() => answer)).toMatchObject({ succeeded: true });
+  });
+
   it('lets a range with a small limit overtake them', async () => {
     const lane = new Connection();
     const many = Array.from({ length: 6 }, () => ask(lane, everything));
