@@ -92,7 +92,7 @@ export class TestCA {
       '-in',
       `${name}.csr`,
       ...from,
-      ...(options.serial === undefined ? [] : ['-set_serial', `0x${options.serial}`]),
+      ...(options.serial === undefined ? [] : ['-set_serial', options.serial.replace(/^-?/, '$&0x')]),
       `-${options.digest ?? 'sha256'}`,
       '-out',
       `${name}.pem`,

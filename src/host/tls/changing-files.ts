@@ -1,5 +1,5 @@
 /** Reads TLS files, and detects that they have changed. */
-import { existsSync, statSync } from 'node:fs';
+import { existsSync, type Stats, statSync } from 'node:fs';
 import { errnoText } from '../../base/text/errno-text.ts';
 import { readRenewableFile } from '../platform/read-renewable.ts';
 import { TlsFilesError } from './tls-files-error.ts';
@@ -21,10 +21,12 @@ export function statFingerprint(paths: readonly string[]): string {
     // Unlike `statSync`, `existsSync` does not throw for a directory that has become inaccessible.
     const s = existsSync(path) ? statSync(path, { throwIfNoEntry: false }) : undefined;
     if (s === undefined || s.ctimeMs > fresh) return '';
-    stamp += `${s.dev}:${s.ino}:${s.size}:${s.mtimeMs}:${s.ctimeMs} `;
+    stamp += formatFingerprint(s);
   }
   return stamp;
 }
+
+export const formatFingerprint = (s: Stats): string => `${s.dev}:${s.ino}:${s.size}:${s.mtimeMs}:${s.ctimeMs} `;
 
 /** @throws TlsFilesError with Go's message */
 export function readTlsFile(path: string, bytesMax: number): Buffer {

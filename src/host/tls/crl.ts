@@ -18,13 +18,15 @@ const bitString = 0x03;
 const utf8String = 0x0c;
 /** Marks the serial numbers whose issuer must be compared, so that other handshakes skip that work. */
 const someIssuer = '?';
+/** A serial number of this many hexadecimal digits is random, so no other CA has issued it too. */
+const uniqueSerialDigitsMin = 16;
 
 /**
  * Reads one list in DER, or all lists of a PEM file, for `isRevoked`. Serial numbers are in upper-case hexadecimal without
  * leading zeros.
  *
- * The first list revokes its serial numbers whoever issued them, like etcd's only list. Those of further lists are followed
- * by their issuer, since two CAs may use the same numbers.
+ * A serial number is followed by its list's issuer, since two CAs may count from the same number. A random one in the first
+ * list also stands alone: as in etcd's only list, it revokes a peer's own certificate whoever issued it.
  * @throws Error `x509: malformed crl` if any list is unreadable
  */
 export function parseRevokedSerials(file: Uint8Array): ReadonlySet<string> {
@@ -32,9 +34,10 @@ export function parseRevokedSerials(file: Uint8Array): ReadonlySet<string> {
   for (const [index, der] of splitLists(asBuffer(file)).entries()) {
     const { issuer, serials } = parseList(der);
     const name = digestName(der, issuer);
-    for (const serial of serials)
-      if (index === 0) revoked.add(serial);
-      else revoked.add(`${serial} ${someIssuer}`).add(`${serial} ${name}`);
+    for (const serial of serials) {
+      const isUnique = index === 0 && serial.length >= uniqueSerialDigitsMin;
+      revoked.add(isUnique ? serial : `${serial} ${someIssuer}`).add(`${serial} ${name}`);
+    }
   }
   return revoked;
 }
@@ -42,10 +45,11 @@ export function parseRevokedSerials(file: Uint8Array): ReadonlySet<string> {
 /** What a revocation list needs to know of a certificate. */
 export type CertificateIdentity = Pick<X509Certificate, 'serialNumber' | 'raw'>;
 
-export function isRevoked(revoked: ReadonlySet<string>, { serialNumber, raw }: CertificateIdentity): boolean {
+/** @param isLeaf  whether it is the peer's own certificate, and not that of a CA */
+export function isRevoked(revoked: ReadonlySet<string>, { serialNumber, raw }: CertificateIdentity, isLeaf: boolean): boolean {
   const serial = normalizeCertSerial(serialNumber);
-  if (revoked.has(serial)) return true;
-  if (!revoked.has(`${serial} ${someIssuer}`)) return false;
+  if (isLeaf && revoked.has(serial)) return true;
+  if (!revoked.has(serial) && !revoked.has(`${serial} ${someIssuer}`)) return false;
   const [body] = childrenOrNone(raw, parseDerValue(raw, 0, raw.length));
   const [, issuer] = childrenOrNone(raw, body).filter(({ tag }) => tag === sequence);
   return revoked.has(`${serial} ${digestName(raw, issuer)}`);
@@ -67,7 +71,7 @@ function digestName(der: Buffer, name: DerValue | undefined): string {
 
 function parseList(der: Buffer): { readonly issuer: DerValue | undefined; readonly serials: readonly string[] } {
   const list = parseDerValue(der, 0, der.length);
-  if (list?.tag !== sequence || list.to !== der.length) throw malformed();
+  if (list?.tag !== sequence || der.toString('latin1', list.to).trim() !== '') throw malformed();
   const [body, algorithm, signature] = children(der, list);
   if (body?.tag !== sequence || algorithm?.tag !== sequence || signature?.tag !== bitString) throw malformed();
   const fields = children(der, body);
@@ -82,13 +86,19 @@ function parseList(der: Buffer): { readonly issuer: DerValue | undefined; readon
   for (const entry of children(der, entries)) {
     const serial = entry.tag === sequence ? children(der, entry)[0] : undefined;
     if (serial?.tag !== integer || serial.to === serial.from) throw malformed();
-    serials.push(normalizeCertSerial(der.toString('hex', serial.from, serial.to)));
+    serials.push(formatSerial(der.subarray(serial.from, serial.to)));
   }
   return { issuer, serials };
 }
 
+/** RFC 5280 forbids negative serial numbers, but some CAs issue them. Node prints them with a sign. */
+function formatSerial(bytes: Buffer): string {
+  const hex = bytes.toString('hex');
+  return normalizeCertSerial(bytes.readInt8() < 0 ? BigInt.asIntN(8 * bytes.length, BigInt(`0x${hex}`)).toString(16) : hex);
+}
+
 export function normalizeCertSerial(hex: string): string {
-  return hex.toUpperCase().replace(/^0+(?=.)/, '');
+  return hex.toUpperCase().replace(/(?<=^-?)0+(?=.)/, '');
 }
 
 function splitLists(file: Buffer): Buffer[] {

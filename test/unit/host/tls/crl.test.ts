@@ -18,7 +18,7 @@ const later = der(general, Buffer.from('20260201000000Z'));
 const signature = der(bits, [0]);
 const entry = (...serial: number[]): Buffer => der(sequence, der(integer, serial), time);
 const list = (...fields: Buffer[]): Buffer => der(sequence, der(sequence, ...fields), algorithm, signature);
-const serials = (file: Buffer): string[] => [...parseRevokedSerials(file)];
+const serials = (file: Buffer): string[] => [...new Set([...parseRevokedSerials(file)].map((entry) => entry.split(' ')[0]))];
 
 describe('parseRevokedSerials', () => {
   it.each<[string, Buffer[], string[]]>([
@@ -28,6 +28,7 @@ describe('parseRevokedSerials', () => {
       ['A01', '5'],
     ],
     ['without version and next update', [algorithm, issuer, time, der(sequence, entry(0, 0xff))], ['FF']],
+    ['with a negative serial number', [algorithm, issuer, time, der(sequence, entry(0xfb))], ['-5']],
     ['that revokes nothing', [version, algorithm, issuer, later, time], []],
     ['with extensions but no entries', [version, algorithm, issuer, time, der(0xa0, der(sequence))], []],
   ])('parses a CRL %s', (_, fields, found) => expect(serials(list(...fields))).toEqual(found));
@@ -36,6 +37,11 @@ describe('parseRevokedSerials', () => {
     const file = list(algorithm, issuer, time, der(sequence, entry(7)));
     const pem = `text\n-----BEGIN X509 CRL-----\n${file.toString('base64')}\n-----END X509 CRL-----\n`;
     expect(serials(Buffer.from(pem))).toEqual(['7']);
+  });
+
+  it('parses a DER CRL that is followed by a newline', () => {
+    const file = list(algorithm, issuer, time, der(sequence, entry(7)));
+    expect(serials(Buffer.concat([file, Buffer.from('\r\n')]))).toEqual(['7']);
   });
 
   it('returns all serials of a CRL with 100 entries', () => {
@@ -75,7 +81,7 @@ describe('a list that follows one in PEM', () => {
   it('counts if it is in DER', () => {
     const appended = list(...good, der(sequence, ...Array.from({ length: 10 }, (_, i) => entry(i + 1))));
     const found = serials(Buffer.concat([Buffer.from(pem), appended, Buffer.from(pem)]));
-    expect(found).toContainEqual(expect.stringMatching(/^7 /));
+    expect(found).toContain('7');
   });
 
   it('is an error if its first line is damaged', () => {
