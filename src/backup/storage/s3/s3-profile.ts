@@ -117,7 +117,8 @@ export function parseAwsConfigSections(
     const indent = content.search(/\S/);
     const isBelow = above.name !== '' && indent > above.indent;
     if (isBelow && !isUsed(sectionName)) continue;
-    const heading = isBelow ? undefined : /^\s*\[(.+)\]$/.exec(content)?.[1];
+    // botocore ignores text after a heading, and allows spaces in a name.
+    const heading = isBelow ? undefined : /^\s*\[(.+)\]/.exec(content)?.[1];
     if (heading !== undefined) {
       sectionName = normalizeHeading(heading);
       section = sections.get(sectionName) ?? new Map();
@@ -125,8 +126,10 @@ export function parseAwsConfigSections(
       above = { name: '', indent: 0, isOpen: false };
       continue;
     }
-    const [, key = '', value = ''] = /^\s*([^\s=:]+)\s*[=:]\s*(.*)$/.exec(content) ?? [];
-    if (key === '' || section === undefined)
+    const [, key = '', value = ''] = /^\s*([^\s=:][^=:]*)[=:]\s*(.*)$/.exec(content) ?? [];
+    const name = key.trimEnd().toLowerCase();
+    // In a section that is needed, a name with a space is a mistake, such as `export AWS_REGION=…`.
+    if (name === '' || section === undefined || (/\s/.test(name) && isUsed(sectionName)))
       throw new BackupError(
         `line ${i + 1} of ${file} is not a valid setting`,
         'a line is NAME = VALUE, below a [PROFILE]',
@@ -134,7 +137,6 @@ export function parseAwsConfigSections(
     // AWS's programs would read this line as part of the value above it.
     if (isBelow && !above.isOpen)
       throw new BackupError(`line ${i + 1} of ${file} is indented further than ${above.name} above it`);
-    const name = key.toLowerCase();
     if (isBelow) section.set(`${above.name}.${name}`, value);
     else {
       section.set(name, value);

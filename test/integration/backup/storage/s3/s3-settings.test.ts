@@ -197,3 +197,10 @@ it('reads all of credential_process, but drops the comments of other settings', 
     region: 'r',
   });
 });
+
+it('accepts text after a heading, and a name with a space only in an unused profile', () => {
+  const text = '[profile old] text\nmy key = a\n[default]\nregion = r\n';
+  const sections = parseAwsConfigSections(text, 'config', (name) => name === 'default');
+  expect(Object.fromEntries(sections.get('default') ?? [])).toEqual({ region: 'r' });
+  expect(() => parseAwsConfigSections(text, 'config')).toThrow('line 2');
+});
