@@ -29,6 +29,11 @@ const consecutiveTimeoutsMax = 3;
 const reloginIntervalMsMin = 30_000;
 /** The timeout of a login that is triggered by timed-out calls, in ms. */
 const reloginTimeoutMs = 1000;
+/**
+ * How long watches and recipes wait for a password function to return a changed password, ms. Its file is updated after
+ * the cluster. The wait must end, since the user may have been deleted.
+ */
+const newPasswordWaitMs = 10_000;
 
 export class Authenticator {
   /** The number of successful logins. */
@@ -42,12 +47,17 @@ export class Authenticator {
   /** How many calls in a row have timed out. */
   #unanswered = 0;
   #renewedMs = -Infinity;
+  /** Whether a token was ever issued or loaded. Otherwise a refused password is wrong, and not outdated. */
+  #hasHadAccess: boolean;
+  /** When the password function's result was first refused after the last login. */
+  #refusedMs: number | undefined;
 
   constructor(options: ClientOptions, balancer: EndpointBalancer) {
     this.#options = options;
     this.#balancer = balancer;
     this.#token = options.token ?? (this.canLogin ? options.tokens?.load() : undefined);
     this.#isStored = options.token === undefined && this.#token !== undefined;
+    this.#hasHadAccess = this.#isStored;
   }
 
   /** Undefined before a login, and empty if authentication is disabled. */
@@ -149,8 +159,10 @@ export class Authenticator {
       if (!(error instanceof EtcdError) || error.reason !== 'authFailed') throw error;
       // Ask the password callback again: the password may have been rotated since the callback last read it.
       const second = await callPasswordFunction(() => password(first), deadline);
-      if (second === first) throw error;
-      await this.#authenticateWith(second, deadline);
+      if (second !== first) return await this.#authenticateWith(second, deadline);
+      this.#refusedMs ??= performance.now();
+      if (this.#hasHadAccess && performance.now() - this.#refusedMs < newPasswordWaitMs) passwordFailures.add(error);
+      throw error;
     }
   }
 
@@ -197,6 +209,8 @@ export class Authenticator {
     for (const slot of tried) if (slot !== answer.slot) this.#balancer.failed(slot);
     this.#token = answer.token;
     this.logins++;
+    this.#hasHadAccess ||= answer.token !== '';
+    this.#refusedMs = undefined;
     if (answer.token !== '') tokens?.save(answer.token);
   }
 }

@@ -104,7 +104,8 @@ export interface ClientOptions {
   readonly username?: string | undefined;
   /**
    * The password, or a function that returns it and is called at each login. If the cluster rejects the result, the
-   * function is called once more, with the rejected password.
+   * function is called once more, with the rejected password. After a password change, running watches and recipes wait
+   * 10 s for the new one.
    */
   readonly password?: string | ((refused?: string) => string | Promise<string>) | undefined;
   /** An existing auth token, such as a JWT. Used instead of username and password. */

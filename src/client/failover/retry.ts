@@ -88,7 +88,10 @@ const isSerializableRead = ({ requestRange }: OpShape): boolean =>
  */
 export type Operation = 'write' | 'read' | 'task' | 'stream';
 
-/** Errors thrown by a client's password function. Callers receive them unchanged, so they are marked here. */
+/**
+ * Errors thrown by a client's password function, and refusals of a password that it may soon replace. Callers receive
+ * them unchanged, so they are marked here.
+ */
 export const passwordFailures = shareBetweenCopies('passwordFailures', () => new WeakSet<object>());
 
 const streamResetCodes: ReadonlySet<Code> = new Set([Code.OK, Code.Canceled, Code.Internal, Code.Unknown]);

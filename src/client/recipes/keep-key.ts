@@ -13,8 +13,8 @@ import { pauseBeforeRetry, recoverLostResponse } from '../failover/outage.ts';
 
 /** Pause after a failure, ms. */
 const retryMs = 1000;
-/** Pause after a member has refused the watch, ms. */
-const watchRefusedDelayMs = 60_000;
+/** The longest pause after a member has refused the watch, ms. */
+const refusedPauseMsMax = 60_000;
 /** The name under which retries are reported. */
 const operation = 'registerService';
 
@@ -120,26 +120,24 @@ export async function recreateKeyWhenDeleted(
     .txn()
     .if(compare.version(key, '=', 0))
     .then(op.put(key, value, { lease }));
+  let pauseMs = retryMs / 2;
   for (
     let revision: number | undefined = written.revision;
     !signal.aborted && !client.connection.closed;
     revision = undefined
   ) {
     try {
-      for await (const kv of followKey(client, { key, only: 'delete' }, { operation, revision, signal }))
+      for await (const kv of followKey(client, { key, only: 'delete' }, { operation, revision, signal })) {
         if (kv === undefined) await write.commit({ signal }).catch(rethrowAsLeaseExpired);
+        pauseMs = retryMs / 2;
+      }
     } catch (error) {
       // The lease was revoked. End the session now, since it would not notice that until its next renewal.
       if (error instanceof LeaseExpiredError) session.orphan();
-      // A user with only write permission cannot watch the key. Wait longer in that case, since the member logs every
-      // rejected attempt.
-      if (!signal.aborted)
-        await pauseBeforeRetry(
-          operation,
-          error,
-          signal,
-          (error as EtcdError).reason === 'permissionDenied' ? watchRefusedDelayMs : retryMs,
-        );
+      // A user with only write permission cannot watch the key. The member logs every rejected attempt, so the pause
+      // grows. It starts short, since a permission may be away only for a moment.
+      pauseMs = (error as EtcdError).reason === 'permissionDenied' ? Math.min(2 * pauseMs, refusedPauseMsMax) : retryMs;
+      if (!signal.aborted) await pauseBeforeRetry(operation, error, signal, pauseMs);
     }
   }
   release();

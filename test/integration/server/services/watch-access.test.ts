@@ -43,14 +43,14 @@ afterEach(async () => {
   await member.close();
 });
 
-it("root's JWT makes several changes, but none after its password has changed", async () => {
+it.each(['new', 'root'])("root's JWT makes several changes, but none after its password is set to %s", async (password) => {
   const leaked = connect({ token: await login('root') });
   for (const name of ['r1', 'r2']) await leaked.call(rpc.Auth.roleAdd, { name });
-  await root.call(rpc.Auth.userChangePassword, { name: 'root', password: 'new' });
+  await root.call(rpc.Auth.userChangePassword, { name: 'root', password });
   await expect(leaked.call(rpc.Auth.userChangePassword, { name: 'root', password: 'taken' })).rejects.toMatchObject({
-    reason: 'authOldRevision',
+    reason: 'invalidAuthToken',
   });
-  await connect({ token: await login('root', 'new') }).call(rpc.Auth.roleAdd, { name: 'r3' });
+  await connect({ token: await login('root', password) }).call(rpc.Auth.roleAdd, { name: 'r3' });
 });
 
 it('nobody logs in with an empty password, although a user may have one', async () => {
@@ -70,6 +70,38 @@ it('a Lock call that a password change ends leaves its queue', async () => {
   expect(await queued()).toBe(1);
 });
 
+it('the same password again lets a waiting Lock call continue', async () => {
+  await root.put('busy/lock/holder', '');
+  const waiting = connect({ token: await login('ann') }).call(rpc.Lock.lock, { name: Buffer.from('busy/lock') });
+  await until(async () => (await root.list('busy/lock/')).length === 2);
+  await root.call(rpc.Auth.userChangePassword, { name: 'ann', password: 'ann' });
+  await root.delete('busy/lock/holder');
+  expect(String((await waiting).key)).toMatch(/^busy\/lock\//);
+});
+
+it('a password is too long even if it begins with the stored one', async () => {
+  const password = 'x'.repeat(72);
+  await root.call(rpc.Auth.userChangePassword, { name: 'ann', password });
+  await expect(root.call(rpc.Auth.userChangePassword, { name: 'ann', password: `${password}y` })).rejects.toThrow(
+    'bcrypt: password length exceeds 72 bytes',
+  );
+});
+
+it('calls that lose their permission leave their queues, even if their turn has come', async () => {
+  const ann = connect({ token: await login('ann') });
+  const { ID: lease } = await root.grantLease(600);
+  for (const name of ['held', 'released']) await root.put(`busy/${name}/holder`, '');
+  const calls = Promise.allSettled([
+    ann.call(rpc.Election.campaign, { name: Buffer.from('busy/held'), lease }),
+    ann.call(rpc.Lock.lock, { name: Buffer.from('busy/released'), lease }),
+  ]);
+  await until(async () => (await root.list('busy/')).length === 4);
+  await root.call(rpc.Auth.roleRevokePermission, { role: 'ann', ...range('busy') });
+  await root.delete('busy/released/holder');
+  expect(await calls).toMatchObject(Array(2).fill({ reason: { reason: 'permissionDenied' } }));
+  expect((await root.list('busy/')).map(({ key }) => String(key))).toEqual(['busy/held/holder']);
+}, 30_000);
+
 it('a stream that ends with events withheld lets its other watches resume after a compaction', async () => {
   const { stream } = await connect({ token: await login('ann') }).connection.stream(rpc.Watch.watch);
   const messages: { watchId: number; header?: { revision: number }; events: unknown[] }[] = [];
@@ -88,3 +120,15 @@ it('a stream that ends with events withheld lets its other watches resume after 
     { watchId: 1, header: { revision: compacted + 1 }, events: [] },
   ]);
 }, 30_000);
+
+it('a watch waits for its password function to follow a change, but not for ever', async () => {
+  const follow = (password: () => string) => connect({ username: 'ann', password }).watch('busy/a');
+  let refusals = 0;
+  const late = follow((refused?: string) => (refused !== undefined && ++refusals > 2 ? 'new' : 'ann'));
+  const never = follow(() => 'ann');
+  await Promise.all([late.ready, never.ready]);
+  await root.call(rpc.Auth.userChangePassword, { name: 'ann', password: 'new' });
+  await root.put('busy/a', 'value');
+  expect((await late[Symbol.asyncIterator]().next()).value.events).toHaveLength(1);
+  await expect(never[Symbol.asyncIterator]().next()).rejects.toMatchObject({ reason: 'authFailed' });
+}, 60_000);
