@@ -18,8 +18,17 @@ import { until } from '../wait.mjs';
  * - `history`: the writes since a backup, which every restore loses.
  * - `revision`: the current revision, if a restore lowers it.
  * - `keys`: the test case's own keys, if the restored backup lacks them.
+ * - `login`: the password with which a program was started.
+ * - `permission`: the user's permissions, for longer than a watch stream waits for them.
  */
-export type Loss = 'session' | 'response' | 'compaction' | 'password' | 'history' | 'revision' | 'keys';
+export type Loss = 'session' | 'response' | 'compaction' | 'password' | 'history' | 'revision' | 'keys' | 'login' | 'permission';
+
+export interface RunningCommand {
+  readonly output: () => string;
+  /** If the command fails with status N, this rejects with the reason `exit N`, and with its output as the message. */
+  readonly exit: Promise<void>;
+  readonly kill: (signal: NodeJS.Signals) => void;
+}
 
 export interface Cell {
   /** The client under test. `session` belongs to this client. */
@@ -33,23 +42,23 @@ export interface Cell {
   /** Fires at the end of the test. */
   readonly signal: AbortSignal;
   readonly endpoints: readonly string[];
-  /** Starts a tsetcd command. If the command fails with status N, `exit` rejects with the reason `exit N`. */
-  readonly run: (...words: string[]) => { readonly output: () => string; readonly exit: Promise<void> };
+  /** Starts a tsetcd command. */
+  readonly run: (...words: string[]) => RunningCommand;
 }
 
-type Verify = () => Promise<unknown>;
+export type Verify = () => Promise<unknown>;
 
-export interface Row {
+export interface Row<C extends Cell = Cell> {
   /**
    * For each kind of loss, the errors that the object under test is documented to report, as `reason` or `code` values
-   * separated by `|`. The object must recover from any loss that is not listed.
+   * separated by `|`, or as a pattern for the message. The object must recover from any loss that is not listed.
    */
-  readonly mayFail?: Partial<Record<Loss, string>>;
+  readonly mayFail?: Partial<Record<Loss, string | RegExp>>;
   /**
    * Starts the object under test. The returned function is called after the fault: it changes the store, and waits for
    * the object to react.
    */
-  readonly start: (cell: Cell) => Promise<Verify>;
+  readonly start: (cell: C) => Promise<Verify>;
 }
 
 const withSession = { session: 'leaseExpired', keys: 'leaseExpired' };
@@ -66,7 +75,7 @@ async function find<T>(items: AsyncIterable<T>, matches: (item: T) => boolean): 
   throw new Error('the loop ended without an error');
 }
 
-const untilKeys = ({ admin, name }: Cell, count: number): Promise<unknown> =>
+export const untilKeys = ({ admin, name }: Cell, count: number): Promise<unknown> =>
   until(`${count} keys`, async () => (await admin.list(`${name}/`)).length >= count);
 
 /** Writes a key as a competing client would, and returns a function that deletes the key. */
@@ -318,8 +327,10 @@ const relay = (
       const ended = exit.then(() => Promise.reject(new Error('the command exited with status 0')));
       return Promise.race([ended, until(value, async () => String(await read(cell, output())).includes(value))]);
     };
-    await passOn('value-1');
-    return () => passOn('value-2');
+    let count = 0;
+    const passOnNext = (): Promise<unknown> => passOn(`value-${++count}`);
+    await passOnNext();
+    return passOnNext;
   },
 });
 

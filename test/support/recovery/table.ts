@@ -9,12 +9,14 @@ import { waitAtMost } from '../../../src/client/timers.ts';
 import { command } from '../member.ts';
 import type { Route } from '../net/route.ts';
 import { sleep, until } from '../wait.mjs';
-import { commandRows, type Cell, type Loss, type Row, rows } from './rows.ts';
+import { commandRows, type Cell, type Loss, type Row, rows, type RunningCommand, type Verify } from './rows.ts';
 import type { Target, TargetOptions } from './target.ts';
 
 /** How long a client object may take to recover or fail. The limit is generous, since it only detects hangs. */
 const limitMs = 40_000;
-const root = { username: 'root', password: 'secret' };
+/** A command's error has all its output, of which the end says most. */
+const errorCharsMax = 600;
+export const root = { username: 'root', password: 'secret' };
 
 interface Stage {
   readonly target: Target;
@@ -161,7 +163,8 @@ export async function runColumn(
     const name = `cell${clients.push(client)}`;
     const { signal } = ended;
     const session = await Session.create(client, { ttlSeconds });
-    const run: Cell['run'] = (...words) => startCommand(target, words, signal);
+    const flags = [`--endpoints=${target.endpoints.join()}`, '--user=root:secret', '--dial-timeout=20s'];
+    const run: Cell['run'] = (...words) => startCommand([...command, ...flags, ...words], signal);
     return async () => {
       const verify = await row.start({
         client,
@@ -173,15 +176,10 @@ export async function runColumn(
         run,
         endpoints: target.endpoints,
       });
-      const judge = (error: Error & { reason?: string; code?: string }): string[] =>
-        allowed.some((loss) => row.mayFail?.[loss]?.split('|').includes(String(error.reason ?? error.code)))
-          ? []
-          : [`${label}: ${error}`];
-      return async () =>
-        (await waitAtMost(
-          limitMs,
-          verify().then(() => [], judge),
-        )) ?? [`${label}: silent`];
+      return async () => {
+        const { verdict, error } = await judgeCell(row, allowed, verify);
+        return verdict === 'failed' ? [`${label}: ${error}`] : [];
+      };
     };
   };
 
@@ -221,6 +219,27 @@ export async function runColumn(
   }
 }
 
+export interface Outcome {
+  /** `ended`: with an error that the row documents for the losses. */
+  readonly verdict: 'continued' | 'ended' | 'failed';
+  readonly error?: string;
+}
+
+export async function judgeCell({ mayFail }: Pick<Row, 'mayFail'>, losses: readonly Loss[], verify: Verify): Promise<Outcome> {
+  const judge = (error: Error & { reason?: string; code?: string }): Outcome => {
+    const isDocumented = losses
+      .map((loss) => mayFail?.[loss])
+      .some((allowed) =>
+        allowed instanceof RegExp
+          ? allowed.test(error.message)
+          : allowed?.split('|').includes(String(error.reason ?? error.code)),
+      );
+    return { verdict: isDocumented ? 'ended' : 'failed', error: [error, error.cause ?? []].flat().join(': ').slice(-errorCharsMax) };
+  };
+  const outcome = verify().then((): Outcome => ({ verdict: 'continued' }), judge);
+  return (await waitAtMost(limitMs, outcome)) ?? { verdict: 'failed', error: 'silent' };
+}
+
 export async function advanceRevision(admin: Client, count: number): Promise<number> {
   const responses = await Promise.all(Array.from({ length: count }, () => admin.put('other', '')));
   return Math.max(...responses.map(({ header }) => header.revision));
@@ -237,14 +256,7 @@ export async function downloadSnapshot(admin: Client): Promise<Buffer> {
   });
 }
 
-function startCommand({ endpoints }: Target, words: readonly string[], signal: AbortSignal): ReturnType<Cell['run']> {
-  const [file = '', ...args] = [
-    ...command,
-    `--endpoints=${endpoints.join()}`,
-    '--user=root:secret',
-    '--dial-timeout=20s',
-    ...words,
-  ];
+export function startCommand([file = '', ...args]: readonly string[], signal: AbortSignal): RunningCommand {
   const child = spawn(file, args, { signal, killSignal: 'SIGKILL', stdio: ['ignore', 'pipe', 'pipe'] });
   let output = '';
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (data: Buffer) => (output += String(data)));
@@ -255,5 +267,5 @@ function startCommand({ endpoints }: Target, words: readonly string[], signal: A
     );
   });
   exit.catch(() => undefined);
-  return { output: () => output, exit };
+  return { output: () => output, exit, kill: (name) => void child.kill(name) };
 }
