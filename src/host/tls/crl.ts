@@ -46,7 +46,11 @@ export function parseRevokedSerials(file: Uint8Array): ReadonlySet<string> {
 export type CertificateIdentity = Pick<X509Certificate, 'serialNumber' | 'raw'>;
 
 /** @param isLeaf  whether it is the peer's own certificate, and not that of a CA */
-export function isRevoked(revoked: ReadonlySet<string>, { serialNumber, raw }: CertificateIdentity, isLeaf: boolean): boolean {
+export function isRevoked(
+  revoked: ReadonlySet<string>,
+  { serialNumber, raw }: CertificateIdentity,
+  isLeaf: boolean,
+): boolean {
   const serial = normalizeCertSerial(serialNumber);
   if (isLeaf && revoked.has(serial)) return true;
   if (!revoked.has(serial) && !revoked.has(`${serial} ${someIssuer}`)) return false;
@@ -94,7 +98,9 @@ function parseList(der: Buffer): { readonly issuer: DerValue | undefined; readon
 /** RFC 5280 forbids negative serial numbers, but some CAs issue them. Node prints them with a sign. */
 function formatSerial(bytes: Buffer): string {
   const hex = bytes.toString('hex');
-  return normalizeCertSerial(bytes.readInt8() < 0 ? BigInt.asIntN(8 * bytes.length, BigInt(`0x${hex}`)).toString(16) : hex);
+  return normalizeCertSerial(
+    bytes.readInt8() < 0 ? BigInt.asIntN(8 * bytes.length, BigInt(`0x${hex}`)).toString(16) : hex,
+  );
 }
 
 export function normalizeCertSerial(hex: string): string {

@@ -54,7 +54,10 @@ interface Follower {
 }
 
 /** Builds a row whose program must get each key of the feed once, in order. */
-const follower = (open: (cell: ChangeCell) => Follower | Promise<Follower>, mayFail: Row['mayFail'] = {}): ChangeRow => ({
+const follower = (
+  open: (cell: ChangeCell) => Follower | Promise<Follower>,
+  mayFail: Row['mayFail'] = {},
+): ChangeRow => ({
   mayFail,
   async start(cell) {
     const { output, exit } = await open(cell);
@@ -110,8 +113,12 @@ const contest = (
 ): ChangeRow => ({
   mayFail,
   async start(cell) {
-    const acquire = (contender: Contender) => Promise.race([contender.failure, until('the lock', contender.holds, 60_000)]);
-    const queue = async () => (await cell.admin.get(`${cell.name}/`, { prefix: true })).kvs.toSorted((a, b) => a.createRevision - b.createRevision);
+    const acquire = (contender: Contender) =>
+      Promise.race([contender.failure, until('the lock', contender.holds, 60_000)]);
+    const queue = async () =>
+      (await cell.admin.get(`${cell.name}/`, { prefix: true })).kvs.toSorted(
+        (a, b) => a.createRevision - b.createRevision,
+      );
     let holder = await enter(cell);
     await acquire(holder);
     let [waiter, heldSince] = [holder, 0];
@@ -143,7 +150,12 @@ const contest = (
 });
 
 /** Prints its process id, and succeeds at SIGTERM. It also ends with the command that started it. */
-const job = ['--', 'sh', '-c', 'trap "exit 0" TERM; echo started $$; while kill -0 $PPID; do sleep 1 >/dev/null 2>&1 & wait; done'];
+const job = [
+  '--',
+  'sh',
+  '-c',
+  'trap "exit 0" TERM; echo started $$; while kill -0 $PPID; do sleep 1 >/dev/null 2>&1 & wait; done',
+];
 
 const goRows: Readonly<Record<string, ChangeRow>> = {
   "Go's watch": follower(({ runGo }) => runGo(['watch', feedPrefix, '--prefix']), deniedInGo),
@@ -159,14 +171,11 @@ const goRows: Readonly<Record<string, ChangeRow>> = {
 };
 
 export const changeRows: Readonly<Record<string, ChangeRow>> = {
-  'tsetcd lock': contest(
-    ({ run, name, ttlSeconds }) => {
-      const lock = run('lock', name, `--ttl=${ttlSeconds}`, ...job);
-      const endJob = () => process.kill(Number(/^started (\d+)/m.exec(lock.output())![1]));
-      return toContender({ ...lock, kill: endJob }, /^started \d+\n/m);
-    },
-    deniedPermission,
-  ),
+  'tsetcd lock': contest(({ run, name, ttlSeconds }) => {
+    const lock = run('lock', name, `--ttl=${ttlSeconds}`, ...job);
+    const endJob = () => process.kill(Number(/^started (\d+)/m.exec(lock.output())![1]));
+    return toContender({ ...lock, kill: endJob }, /^started \d+\n/m);
+  }, deniedPermission),
   'tsetcd elect': contest(({ run, name }) => toContender(run('elect', name, 'me'), /^me$/m), deniedPermission),
   'tsetcd register': {
     async start(cell) {

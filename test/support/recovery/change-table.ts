@@ -123,8 +123,14 @@ async function enableAuth(target: SecureTarget): Promise<void> {
 async function feed(admin: Client, signal: AbortSignal): Promise<void> {
   for (let number = 100_000; !signal.aborted; await sleep(200)) {
     const key = `${feedPrefix}${number}`;
-    const create = admin.txn().if(compare.createRevision(key, '=', 0)).then(op.put(key, 'value'));
-    number += await create.commit().then(() => 1, () => 0);
+    const create = admin
+      .txn()
+      .if(compare.createRevision(key, '=', 0))
+      .then(op.put(key, 'value'));
+    number += await create.commit().then(
+      () => 1,
+      () => 0,
+    );
   }
 }
 
@@ -143,14 +149,22 @@ async function createCell(target: SecureTarget, name: string, signal: AbortSigna
   const tlsFlags = [`--cacert=${files.ca}`, `--cert=${files.cert}`, `--key=${files.key}`];
   const direct = [`--endpoints=${endpoints.join()}`, ...tlsFlags];
   const timeouts = ['--dial-timeout=30s', '--command-timeout=30s'];
-  const runAs = (user: string) => (...words: string[]) =>
-    startCommand([...command, ...direct, ...timeouts, `--user=${user}`, `--password-file=${passwordFile(target)}`, ...words], signal);
+  const runAs =
+    (user: string) =>
+    (...words: string[]) =>
+      startCommand(
+        [...command, ...direct, ...timeouts, `--user=${user}`, `--password-file=${passwordFile(target)}`, ...words],
+        signal,
+      );
   const connect = (options: object): Client => {
     const client = lib.connect({ ...options, username: 'app', password: () => readPassword(target) });
     signal.addEventListener('abort', () => client.close());
     return client;
   };
-  const client = connect({ endpoints, tls: { ca: readFileSync(files.ca), cert: readFileSync(files.cert), key: readFileSync(files.key) } });
+  const client = connect({
+    endpoints,
+    tls: { ca: readFileSync(files.ca), cert: readFileSync(files.cert), key: readFileSync(files.key) },
+  });
   return {
     ...{ client, admin, name, ttlSeconds, signal, endpoints, tlsFlags },
     session: await lib.Session.create(client, { ttlSeconds }),
@@ -158,7 +172,10 @@ async function createCell(target: SecureTarget, name: string, signal: AbortSigna
     runPrivileged: runAs('backup'),
     runGo(words, proxy) {
       const flags = [...(proxy === undefined ? direct : [`--endpoints=${proxy}`]), ...timeouts];
-      return startCommand([referenceProgram('etcdctl')!, ...flags, `--user=app:${readPassword(target)}`, ...words], signal);
+      return startCommand(
+        [referenceProgram('etcdctl')!, ...flags, `--user=app:${readPassword(target)}`, ...words],
+        signal,
+      );
     },
     connectToProxy: (endpoint) => connect({ endpoints: [endpoint] }),
   };

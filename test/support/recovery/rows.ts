@@ -21,7 +21,16 @@ import { until } from '../wait.mjs';
  * - `login`: the password with which a program was started.
  * - `permission`: the user's permissions, for longer than a watch stream waits for them.
  */
-export type Loss = 'session' | 'response' | 'compaction' | 'password' | 'history' | 'revision' | 'keys' | 'login' | 'permission';
+export type Loss =
+  | 'session'
+  | 'response'
+  | 'compaction'
+  | 'password'
+  | 'history'
+  | 'revision'
+  | 'keys'
+  | 'login'
+  | 'permission';
 
 export interface RunningCommand {
   readonly output: () => string;

@@ -36,19 +36,30 @@ export class SecureTarget {
     this.#replaceFile('jwt.key', 'the signing key of this test');
     const ports = await Promise.all([0, 1, 2].map(() => freePorts(3)));
     const initialCluster = ports.map(([, peerPort], i) => `m${i}=https://127.0.0.1:${peerPort}`).join();
-    const tls = [`cert-file=${this.#path('member.crt')}`, `key-file=${this.#path('member.key')}`, `trusted-ca-file=${this.files.ca}`];
+    const tls = [
+      `cert-file=${this.#path('member.crt')}`,
+      `key-file=${this.#path('member.key')}`,
+      `trusted-ca-file=${this.files.ca}`,
+    ];
     for (const [i, [clientPort, peerPort, tlsPort]] of ports.entries()) {
       const [url, peerUrl] = [tlsPort, peerPort].map((port) => `https://127.0.0.1:${port}`);
       const args = [
         ...[`--listen-client-urls=http://127.0.0.1:${clientPort},${url}`, `--advertise-client-urls=${url}`],
         ...[`--listen-peer-urls=${peerUrl}`, `--initial-advertise-peer-urls=${peerUrl}`],
         ...tls.flatMap((flag) => [`--${flag}`, `--peer-${flag}`]),
-        ...[`--client-crl-file=${this.#path('crl')}`, '--bcrypt-cost=4', '--unsafe-no-fsync', '--election-timeout=3000'],
+        ...[
+          `--client-crl-file=${this.#path('crl')}`,
+          '--bcrypt-cost=4',
+          '--unsafe-no-fsync',
+          '--election-timeout=3000',
+        ],
         ...(tokens === 'jwt' ? [`--auth-token=jwt,sign-method=HS256,priv-key=${this.#path('jwt.key')},ttl=1h`] : []),
       ];
       const name = `m${i}`;
       this.endpoints.push(url);
-      this.#members.push(new MemberProcess({ name, dataDir: this.#path(name), clientPort, peerPort, initialCluster, args }));
+      this.#members.push(
+        new MemberProcess({ name, dataDir: this.#path(name), clientPort, peerPort, initialCluster, args }),
+      );
     }
     await Promise.all(this.#members.map((member) => member.start()));
     this.admin = connect({ ...root, endpoints: this.#members.map(({ endpoint }) => endpoint) });
@@ -72,7 +83,10 @@ export class SecureTarget {
     return persist('moving the leader', async () => {
       const [{ leader }, members] = [await this.admin.status(), await this.admin.members()];
       const { name } = members.find(({ ID }) => ID === leader)!;
-      const client = connect({ ...root, endpoints: this.#members.find(({ options }) => options.name === name)!.endpoint });
+      const client = connect({
+        ...root,
+        endpoints: this.#members.find(({ options }) => options.name === name)!.endpoint,
+      });
       const targetID = members.find(({ ID }) => ID !== leader)!.ID;
       return client.call(rpc.Maintenance.moveLeader, { targetID }).finally(() => client.close());
     });
@@ -89,8 +103,14 @@ export class SecureTarget {
     const { ID, peerURLs } = (await admin.members()).find(({ name }) => name === options.name)!;
     await this.#members[0].stop();
     const hasMembers = async (count: number) => (await admin.members()).length === count;
-    await persist('removing the member', async () => (await hasMembers(2)) || admin.call(rpc.Cluster.memberRemove, { ID }));
-    await persist('adding the member', async () => (await hasMembers(3)) || admin.call(rpc.Cluster.memberAdd, { peerURLs }));
+    await persist(
+      'removing the member',
+      async () => (await hasMembers(2)) || admin.call(rpc.Cluster.memberRemove, { ID }),
+    );
+    await persist(
+      'adding the member',
+      async () => (await hasMembers(3)) || admin.call(rpc.Cluster.memberAdd, { peerURLs }),
+    );
     rmSync(options.dataDir, { recursive: true });
     this.#members[0] = new MemberProcess({ ...options, args: [...options.args!, '--initial-cluster-state=existing'] });
     await this.#members[0].start();

@@ -225,7 +225,11 @@ export interface Outcome {
   readonly error?: string;
 }
 
-export async function judgeCell({ mayFail }: Pick<Row, 'mayFail'>, losses: readonly Loss[], verify: Verify): Promise<Outcome> {
+export async function judgeCell(
+  { mayFail }: Pick<Row, 'mayFail'>,
+  losses: readonly Loss[],
+  verify: Verify,
+): Promise<Outcome> {
   const judge = (error: Error & { reason?: string; code?: string }): Outcome => {
     const isDocumented = losses
       .map((loss) => mayFail?.[loss])
@@ -234,7 +238,10 @@ export async function judgeCell({ mayFail }: Pick<Row, 'mayFail'>, losses: reado
           ? allowed.test(error.message)
           : allowed?.split('|').includes(String(error.reason ?? error.code)),
       );
-    return { verdict: isDocumented ? 'ended' : 'failed', error: [error, error.cause ?? []].flat().join(': ').slice(-errorCharsMax) };
+    return {
+      verdict: isDocumented ? 'ended' : 'failed',
+      error: [error, error.cause ?? []].flat().join(': ').slice(-errorCharsMax),
+    };
   };
   const outcome = verify().then((): Outcome => ({ verdict: 'continued' }), judge);
   return (await waitAtMost(limitMs, outcome)) ?? { verdict: 'failed', error: 'silent' };

@@ -178,11 +178,15 @@ describe.each(kinds)('a member of %s', (kind) => {
     }
   }, 120_000);
 
-  it.skipIf(!existsSync(python))('serves PyPI etcd3 by password, although it sends its token twice', async () => {
-    const check = join(import.meta.dirname, 'python/login.py');
-    const r = await run(python, [check, new URL(at().strict).port, pki, 'alice', 'wonderland']);
-    expect(r.stdout, r.stderr).toBe('ok login\n');
-  }, 120_000);
+  it.skipIf(!existsSync(python))(
+    'serves PyPI etcd3 by password, although it sends its token twice',
+    async () => {
+      const check = join(import.meta.dirname, 'python/login.py');
+      const r = await run(python, [check, new URL(at().strict).port, pki, 'alice', 'wonderland']);
+      expect(r.stdout, r.stderr).toBe('ok login\n');
+    },
+    120_000,
+  );
 
   it('serves npm etcd3 by certificate and by password', async () => {
     if (!existsSync(nodeClient)) return;

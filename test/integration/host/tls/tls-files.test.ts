@@ -116,7 +116,11 @@ describe('parseRevokedSerials', () => {
   it('reads serial numbers from PEM and DER CRLs', () => {
     expect(parseRevokedSerials(readFileSync(ca.revoke().der)).size).toBe(0);
     const { pem, der } = ca.revoke(b);
-    for (const path of [pem, der]) expect([...parseRevokedSerials(readFileSync(path))]).toEqual([serial(b.cert), expect.stringContaining(`${serial(b.cert)} `)]);
+    for (const path of [pem, der])
+      expect([...parseRevokedSerials(readFileSync(path))]).toEqual([
+        serial(b.cert),
+        expect.stringContaining(`${serial(b.cert)} `),
+      ]);
   });
 
   it('S-007: parses a randomly corrupted CRL or rejects it as malformed', () => {

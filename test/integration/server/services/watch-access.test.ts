@@ -43,15 +43,18 @@ afterEach(async () => {
   await member.close();
 });
 
-it.each(['new', 'root'])("root's JWT makes several changes, but none after its password is set to %s", async (password) => {
-  const leaked = connect({ token: await login('root') });
-  for (const name of ['r1', 'r2']) await leaked.call(rpc.Auth.roleAdd, { name });
-  await root.call(rpc.Auth.userChangePassword, { name: 'root', password });
-  await expect(leaked.call(rpc.Auth.userChangePassword, { name: 'root', password: 'taken' })).rejects.toMatchObject({
-    reason: 'invalidAuthToken',
-  });
-  await connect({ token: await login('root', password) }).call(rpc.Auth.roleAdd, { name: 'r3' });
-});
+it.each(['new', 'root'])(
+  "root's JWT makes several changes, but none after its password is set to %s",
+  async (password) => {
+    const leaked = connect({ token: await login('root') });
+    for (const name of ['r1', 'r2']) await leaked.call(rpc.Auth.roleAdd, { name });
+    await root.call(rpc.Auth.userChangePassword, { name: 'root', password });
+    await expect(leaked.call(rpc.Auth.userChangePassword, { name: 'root', password: 'taken' })).rejects.toMatchObject({
+      reason: 'invalidAuthToken',
+    });
+    await connect({ token: await login('root', password) }).call(rpc.Auth.roleAdd, { name: 'r3' });
+  },
+);
 
 it('nobody logs in with an empty password, although a user may have one', async () => {
   await root.call(rpc.Auth.userAdd, { name: 'bob', password: '' });

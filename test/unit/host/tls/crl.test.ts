@@ -18,7 +18,9 @@ const later = der(general, Buffer.from('20260201000000Z'));
 const signature = der(bits, [0]);
 const entry = (...serial: number[]): Buffer => der(sequence, der(integer, serial), time);
 const list = (...fields: Buffer[]): Buffer => der(sequence, der(sequence, ...fields), algorithm, signature);
-const serials = (file: Buffer): string[] => [...new Set([...parseRevokedSerials(file)].map((entry) => entry.split(' ')[0]))];
+const serials = (file: Buffer): string[] => [
+  ...new Set([...parseRevokedSerials(file)].map((entry) => entry.split(' ')[0])),
+];
 
 describe('parseRevokedSerials', () => {
   it.each<[string, Buffer[], string[]]>([

@@ -225,7 +225,10 @@ describe('BucketAuthStore and JWTs', () => {
   /** A store in which root has this hash, and every token is root's from revision 3, with another member's stamp. */
   function makeJwtStore(hash: string): BucketAuthStore {
     const info = () => ({ username: 'root', revision: 3, passwordStamp: 'of another hash' });
-    const store = makeStore({ tokens: { ...tokens, info }, hasher: { ...plainHasher, compare: (_, __, done) => done(undefined, true) } });
+    const store = makeStore({
+      tokens: { ...tokens, info },
+      hasher: { ...plainHasher, compare: (_, __, done) => done(undefined, true) },
+    });
     change(store, { authUserAdd: { name: 'root', hashedPassword: btoa(hash) } });
     change(store, { authUserGrantRole: { user: 'root', role: 'root' } });
     change(store, { authEnable: {} });
@@ -236,7 +239,7 @@ describe('BucketAuthStore and JWTs', () => {
   const identify = (store: BucketAuthStore) =>
     store.authInfo(new Map([['token', ['jwt', 'jwt']]]), { address: '', commonName: undefined, viaGateway: false });
 
-  it("accepts a token after an unrelated change, although etcd 3.4 gave each member another hash", () => {
+  it('accepts a token after an unrelated change, although etcd 3.4 gave each member another hash', () => {
     const store = makeJwtStore('hash');
     change(store, { authRoleAdd: { name: 'other' } });
     expect(identify(store)).toMatchObject({ error: undefined, info: { username: 'root' } });

@@ -390,7 +390,9 @@ describe('BucketAuthStore: passwords', () => {
     const store = withUsers(makeStore({ hasher }));
     const outcomes: (Status | undefined)[] = [];
     store.prepare({ authenticate: { name: 'u', password: 'p' } }, (error) => outcomes.push(error));
-    plainHasher.hash('other', 4, (_, hash) => apply(store, { authUserChangePassword: { name: 'u', hashedPassword: btoa(hash) } }));
+    plainHasher.hash('other', 4, (_, hash) =>
+      apply(store, { authUserChangePassword: { name: 'u', hashedPassword: btoa(hash) } }),
+    );
     waiting.shift()?.();
     expect(outcomes).toEqual([]);
     waiting.shift()?.();
