@@ -95,7 +95,7 @@ describe('TlsFiles reloading', () => {
     /** Fakes a TLS socket. As in Node, its peer certificate links to the issuer's certificate. */
     const peer = (path: string, signedBy?: string): TLSSocket => {
       const issuerCertificate =
-        signedBy === undefined ? undefined : { serialNumber: serial(signedBy), issuerCertificate: undefined };
+        signedBy === undefined ? undefined : { serialNumber: serial(signedBy), raw: raw(signedBy) };
       return {
         authorized: true,
         once() {},
@@ -106,7 +106,7 @@ describe('TlsFiles reloading', () => {
           raw: raw(path),
           issuerCertificate: signedBy && { raw: raw(signedBy) },
         }),
-        getPeerX509Certificate: () => ({ serialNumber: serial(path), issuerCertificate }),
+        getPeerX509Certificate: () => ({ serialNumber: serial(path), raw: raw(path), issuerCertificate }),
       } as unknown as TLSSocket;
     };
     const files = filesOf({ crlFile });
