@@ -164,6 +164,7 @@ export const exitCodeMeanings: readonly (readonly [string, string])[] = [
   ['5', 'interrupted: the server canceled a watch, or a snapshot could not be saved'],
   ['6', 'a file could not be read or written'],
   ['75', '`lock` lost its lock, and stopped its command'],
+  ['125', '`lock --once-per` or `--conflict-exit-code` failed before it started its command'],
   ['128', 'invalid arguments, or unusable certificate files'],
   ['130, 143', 'terminated by SIGINT or SIGTERM'],
   ['141', 'the program that was reading the output has exited'],

@@ -165,7 +165,7 @@ describe('a mistake in the command line', () => {
       const meant = spec.flags?.find(({ hidden }) => hidden !== true)?.name ?? 'write-out';
       const { code, stderr } = await withoutCluster(`${name} --${meant}x`);
       expect({ code, lines: stderr.trimEnd().split('\n') }).toEqual({
-        code: 1,
+        code: spec.errorStatus ?? 1,
         lines: [
           `Error: unknown flag: --${meant}x`,
           expect.stringContaining(`--${meant}`),

@@ -50,9 +50,13 @@ it.skipIf(spawnSync('shellcheck', ['--version']).status !== 0)('shellcheck accep
 
 it("the scripting guide's script writes both keys, or fails and writes neither", async () => {
   await bash('tsetcd put app/version 1.0; tsetcd put app/frozen yes');
-  expect(await bash(guideScript)).toMatchObject({ code: 1, stdout: '' });
+  expect(await bash(guideScript)).toMatchObject({
+    code: 1,
+    stdout: 'FAILURE\n',
+    stderr: expect.stringContaining('app/frozen'),
+  });
   await bash('tsetcd del app/frozen');
-  expect(await bash(guideScript)).toMatchObject({ code: 0, stdout: 'SUCCESS\napp/previous\n1.0\napp/version\n2.0\n' });
+  expect(await bash(guideScript)).toMatchObject({ code: 0, stdout: 'SUCCESS\n\nOK\n\nOK\napp/previous\n1.0\napp/version\n2.0\n' });
 });
 
 it("the scripting guide's script saves any value exactly, also when it is run twice", async () => {
@@ -183,7 +187,7 @@ describe('the scripts', { timeout: 180_000 }, () => {
         tsetcd --context staging lock locks/deploy -- $line
       done`);
     expect(result.stderr.match(/the tsetcd that started it uses context staging/g), result.stderr).toHaveLength(3);
-    expect(await client.list('pinned/')).toEqual([]);
+    expect(await cluster.client(cluster.member(0)).list('pinned/')).toEqual([]);
   });
 
   it("use the current context's login, without a notice", async () => {
