@@ -69,7 +69,9 @@ describe('while the context prod is current', () => {
   });
 
   it.each(['endpoint health', 'doctor', 'member list', 'locks', 'shell'])('`%s` refuses too', async (line) => {
-    expect(await failure(await readChildEnv('--context staging lock l'), line)).toEqual(refusal);
+    expect(await failure(await readChildEnv('--context staging lock l'), line)).toMatchObject({
+      reason: 'contextOfParent',
+    });
   });
 
   it('a variable selects the cluster of both', async () => {
