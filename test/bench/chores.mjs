@@ -82,7 +82,8 @@ async function measureMs({ members, client, name, words, chore, callerCount, cal
         const script = `ctl() { ${quoteWords(words)} "$@"; }; export -f ctl
           for ((i = 1; i <= ${n}; i++)); do file=${caller}-$i\n${body}\ndone`;
         const env = { PATH: process.env.PATH, ETCDCTL_ENDPOINTS: members.endpoints, p: prefix, me };
-        return promisify(execFile)('bash', ['-ec', script], { cwd, env, timeout: 600_000 });
+        // With a socket as its input, bash would read ~/.bashrc.
+        return promisify(execFile)('bash', ['--norc', '-ec', script], { cwd, env, timeout: 600_000 });
       }),
     );
   for (const [key, value] of chore.seed?.(callers, prefix) ?? []) await client.put(key, value);

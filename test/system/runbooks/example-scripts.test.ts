@@ -56,7 +56,10 @@ it("the scripting guide's script writes both keys, or fails and writes neither",
     stderr: expect.stringContaining('app/frozen'),
   });
   await bash('tsetcd del app/frozen');
-  expect(await bash(guideScript)).toMatchObject({ code: 0, stdout: 'SUCCESS\n\nOK\n\nOK\napp/previous\n1.0\napp/version\n2.0\n' });
+  expect(await bash(guideScript)).toMatchObject({
+    code: 0,
+    stdout: 'SUCCESS\n\nOK\n\nOK\napp/previous\n1.0\napp/version\n2.0\n',
+  });
 });
 
 it("the scripting guide's script saves any value exactly, also when it is run twice", async () => {
