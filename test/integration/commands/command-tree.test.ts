@@ -271,7 +271,7 @@ describe('help', () => {
       ['Unknown help topic [`lease` `nope`]', 'Usage: tsetcd [command]'],
     ]);
     const codes = (await runCli(['help', 'exit-codes'])).stdout.split('\n');
-    expect([codes.length, codes[10]]).toEqual([14, '  130, 143  terminated by SIGINT or SIGTERM']);
+    expect([codes.length, codes[11]]).toEqual([15, '  130, 143  terminated by SIGINT or SIGTERM']);
     expect((await runCli(['help', 'exit-codes'], { program: 'etcdctl' })).stderr).toContain('Unknown help topic');
   });
 });
