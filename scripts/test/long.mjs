@@ -44,7 +44,7 @@ const parts = {
   ],
   ...Object.fromEntries(Object.keys(fileParts).map((part) => [part, listCommands(part)])),
   differential: [
-    `node test/system/cli/differential.mjs --seeds 1,2,3 ${identicalGroups}`,
+    `node test/system/cli/differential.ts --seeds 1,2,3 ${identicalGroups}`,
     'node test/system/etcd/config-differential.mjs',
   ],
   'drill-faults': ['node test/system/robustness/drill/faults.mjs'],

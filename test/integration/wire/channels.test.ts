@@ -344,7 +344,7 @@ describe.each([
       const { peer, channel } = await framed();
       const heard = await askAll(channel, peer);
       const broken = count === 3;
-      // Omit the trailers where the client must reset the stream, since newer Node versions do not reset an ended
+      // Omit the trailers where the client must reset the stream, since Node does not reset an ended
       // stream.
       peer.send(responseHeaders(1), dataFrames(1, body), ...(broken ? [] : [trailers(1, ['grpc-status', code])]));
       await until(() => heard.ends > 0);

@@ -1,6 +1,6 @@
 /**
  * Runs the same command lines with etcd's own programs (client, offline tool, server) and with ours, and prints where they differ in
- * standard output, standard error or exit code: `node test/system/cli/differential.mjs [GROUP …] [--seeds 1,2,3] [--count 100] [--server etcd|tsetcd]`.
+ * standard output, standard error or exit code: `node test/system/cli/differential.ts [GROUP …] [--seeds 1,2,3] [--count 100] [--server etcd|tsetcd]`.
  */
 import { referenceProgram } from '../../support/member.ts';
 import { cases, txnLines, type Case } from './differential-cases.ts';
@@ -68,3 +68,5 @@ export async function main(argv: readonly string[]): Promise<number> {
   console.log(`${steps} steps, ${differing} differences`);
   return differing === 0 ? 0 : 1;
 }
+
+if (import.meta.main) process.exit(await main(process.argv.slice(2)));

@@ -116,3 +116,6 @@ export async function main(argv: readonly string[]): Promise<number> {
   }
   return failed === 0 ? 0 : 1;
 }
+
+// `node test/system/cli/replay.ts [--ctl CMD] [--utl CMD] [--server CMD] [--jobs N] [--only REGEX] [--slow]`
+if (import.meta.main) process.exit(await main(process.argv.slice(2)));

@@ -222,7 +222,7 @@ describe('Http1Binding streaming response', () => {
     const said = client.received.slice(from);
     const chunks = said.split('\r\n').filter((_, line) => line % 2 === 1);
     expect(said).toBe(chunks.map((chunk) => `${chunk.length.toString(16)}\r\n${chunk}\r\n`).join(''));
-    // Newer Node versions merge the chunks after the second, so join those before comparing.
+    // Node merges the chunks after the second, so join those before comparing.
     expect([chunks[0], chunks[1], chunks.slice(2).join('')]).toEqual([
       'one',
       'sixteen bytes ..',
