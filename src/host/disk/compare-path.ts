@@ -52,3 +52,12 @@ export function readWorkingDir(): string | undefined {
     return undefined;
   }
 }
+
+/** Whether an open file has no name left. False if the file system does not answer. */
+export function isDeleted(fd: number): boolean {
+  try {
+    return fs.fstatSync(fd).nlink === 0;
+  } catch {
+    return false;
+  }
+}

@@ -165,10 +165,14 @@ it('comparePath tells absence from other failures, and ignores process.chdir', (
 
 function watchFakeFiles(first: PathComparison) {
   const clock = new FakeClock();
-  const state = { wal: first, store: 'same' as PathComparison, changes: [] as boolean[] };
+  const state = { wal: first, store: 'same' as PathComparison, changes: [] as boolean[], isDeleted: false };
   const segment = (compare: () => PathComparison) => () => ({
     path: 'segment',
-    file: { comparePath: compare, isAtPath: async () => compare() === 'same' } as unknown as DiskFile,
+    file: {
+      comparePath: compare,
+      isAtPath: async () => compare() === 'same',
+      isDeleted: () => state.isDeleted,
+    } as unknown as DiskFile,
   });
   const guard = new DataFileGuard({ clock: clock as Clock, log: silentLog });
   guard.start({
@@ -196,6 +200,22 @@ it('DataFileGuard reports after ten seconds without a break, and a failed check 
   expect(await pass(1, 'different')).toEqual([true]);
   expect(await pass(30, 'unknown')).toEqual([true]);
   expect(await pass(1, 'same')).toEqual([true, false]);
+});
+
+it('DataFileGuard reports a deleted WAL at its next check', async () => {
+  const { pass, state } = watchFakeFiles('same');
+  state.isDeleted = true;
+  expect(await pass(1, 'absent')).toEqual([true]);
+});
+
+it('isDeleted tells a deleted file from a moved one', () => {
+  const path = join(scratch().dir, 'file');
+  const file = new RealDisk().open(path, { write: true, create: true });
+  renameSync(path, `${path}.moved`);
+  expect(file.isDeleted()).toBe(false);
+  rmSync(`${path}.moved`);
+  expect(file.isDeleted()).toBe(true);
+  file.close();
 });
 
 it('DataFileGuard ignores a file that differs from its path right after it was opened', async () => {
