@@ -1,5 +1,6 @@
 /** Decides from the catalog alone how recent the newest restorable state is, and whether its recorder is stalled. */
 import { formatDuration } from '../base/duration.ts';
+import { clockSkewToleranceMs } from '../base/text/time.ts';
 import type { Manifest } from './catalog.ts';
 import type { RecoveryWindow } from './restore/recovery-windows.ts';
 
@@ -24,6 +25,31 @@ export function assessBackupFreshness(
     ...manifests.filter((e) => e.leaderless !== true).map(({ timeMs, revision }) => ({ untilMs: timeMs, revision })),
   ];
   return states.filter(({ untilMs }) => untilMs <= latestMs).sort((a, b) => b.untilMs - a.untilMs)[0];
+}
+
+/**
+ * The ids of clusters that were backed up during the same period, so that one's backups would hide that the other's have
+ * stopped. A restored cluster only follows its predecessor.
+ * @param latestMs  as in `assessBackupFreshness`
+ */
+export function findConcurrentClusters(
+  manifests: readonly Pick<Manifest, 'clusterId' | 'timeMs'>[],
+  spans: readonly Pick<RecoveryWindow, 'clusterId' | 'until'>[],
+  latestMs: number,
+): string[] {
+  const periods = new Map<string, { fromMs: number; toMs: number }>();
+  for (const { clusterId, timeMs } of manifests.filter((e) => e.timeMs <= latestMs)) {
+    const period = periods.getOrInsert(clusterId, { fromMs: timeMs, toMs: timeMs });
+    [period.fromMs, period.toMs] = [Math.min(period.fromMs, timeMs), Math.max(period.toMs, timeMs)];
+  }
+  for (const { clusterId, until } of spans) {
+    const [period, untilMs] = [periods.get(clusterId), Date.parse(until)];
+    if (period !== undefined && untilMs <= latestMs)
+      period.toMs = Math.max(period.toMs, untilMs - clockSkewToleranceMs);
+  }
+  return [...periods]
+    .filter(([, a]) => periods.values().some((b) => a !== b && a.fromMs < b.toMs && b.fromMs < a.toMs))
+    .map(([clusterId]) => clusterId);
 }
 
 /** @param problem  why a stalled recorder stores no later changes */

@@ -86,3 +86,18 @@ it('verify --restore test-restores a backup with auth enabled, and leaves no tem
   expect(await verify(dir, '--restore', '--quota-backend-bytes=50000')).toBe(1);
   expect(readdirSync(temporary)).toEqual([]);
 });
+
+it('`verify --max-age` needs --cluster-id if two clusters are backed up in turn, but not if one follows the other', async () => {
+  const dir = newDir();
+  const [one, other] = await Promise.all(
+    ['one', 'other'].map((token) => CliFixture.open({ 'initial-cluster-token': token })),
+  );
+  const backUp = async (from: CliFixture) => JSON.parse(await from.ok(['backup', 'run', `--to=${dir}`, '-w=json']));
+  const { clusterId } = await backUp(one);
+  expect((await backUp(other)).clusterId).not.toBe(clusterId);
+  expect(await verify(dir, '--max-age=1h')).toBe(0);
+  await backUp(one);
+  const checked = await runCli(['backup', 'verify', `--from=${dir}`, '--max-age=1h']);
+  expect(checked).toMatchObject({ code: 1, stdout: expect.stringContaining(`--cluster-id=${clusterId}`) });
+  expect(await verify(dir, '--max-age=1h', `--cluster-id=${clusterId}`)).toBe(0);
+});
