@@ -103,13 +103,14 @@ mirror PRIMARY
 at a tsetcd put app/site primary
 retry 'the copy' has b app/site primary
 
-step 'a worker takes a job, which the mirror of app/ does not cover'
+step 'a worker takes a job, which the mirror of app/ covers'
 for name in a b; do as_root "$name" tsetcd role grant-permission mirror --prefix readwrite ''; done
 stop mirror
 mirror PRIMARY
 retry 'the comparison' grep 'in sync' "$work/mirror.log"
 worker a "await jobs.enqueue('one'); await jobs.enqueue('two'); await take();"
-retry 'the warning' grep __app/jobs/taken/ "$work/mirror.log"
+has_taken_job() { at b tsetcd get app/__jobs/taken/ --prefix --print-value-only | grep -x one; }
+retry 'the copy of the taken job' has_taken_job
 stop mirror
 typed "PREFIX='*'"
 mirror PRIMARY --force

@@ -3,7 +3,7 @@ import { Client } from '../client/client.ts';
 import { type ClientOptions, parseEndpoint } from '../client/options.ts';
 import { httpGetText } from '../wire/client/fetch-text.ts';
 import { type ClusterAccess, consoleMetadata, loginClientOptions, type LoginCredentials } from './access.ts';
-import { userFromTokenOrCert } from './certified-user.ts';
+import { userFromTokenOrCert } from '../client/certified-user.ts';
 
 /**
  * How long to retry a member that refuses connections, ms. It is short because the page polls each member every few

@@ -18,6 +18,14 @@ export interface OpenedStream<Req, Res> {
   readonly recordDenial?: ((reason: ErrorReason) => boolean) | undefined;
 }
 
+/** The user and the namespace of a client's calls. @internal */
+export interface CallerIdentity {
+  /** Empty if the client has no credentials that name a user. */
+  readonly user: string;
+  /** The prefix that the client's layers add to each key. */
+  readonly namespace: Uint8Array;
+}
+
 /** Sends a client's calls: either its connection, or a wrapper around the connection that changes them. */
 export interface CallLayer {
   /** The endpoints in use. */
@@ -66,6 +74,8 @@ export interface CallLayer {
   readonly choosesLeader?: boolean | undefined;
   /** The clock for lease keepalives; default: real time. @internal */
   readonly leaseClock?: LeaseClock | undefined;
+  /** Absent for an in-process member. @internal */
+  readonly identity?: CallerIdentity | undefined;
   /** Whether `close` was called. */
   readonly closed: boolean;
   /** Ends all calls and closes the connections. */
@@ -143,6 +153,11 @@ export abstract class PassThroughLayer implements CallLayer {
   /** @internal */
   get leaseClock(): LeaseClock | undefined {
     return this.below.leaseClock;
+  }
+
+  /** @internal */
+  get identity(): CallerIdentity | undefined {
+    return this.below.identity;
   }
 
   get closed(): boolean {

@@ -37,7 +37,7 @@ import type { CallOptions, ClientStream } from '../../wire/channel.ts';
 import { toBytes, type Bytes } from '../arguments.ts';
 import { checkClient, Client } from '../client.ts';
 import { EtcdError } from '../errors.ts';
-import { type CallLayer, PassThroughLayer, type OpenedStream } from './layer.ts';
+import { type CallerIdentity, type CallLayer, PassThroughLayer, type OpenedStream } from './layer.ts';
 import { BorrowedLayer } from './borrowed.ts';
 import { validateOptions } from '../known-options.ts';
 import { usableOptions } from '../checks/ignored-arguments.ts';
@@ -225,6 +225,12 @@ export class NamespaceLayer extends PassThroughLayer {
   constructor(below: CallLayer, namespace: NamespaceTranslator) {
     super(below);
     this.#namespace = namespace;
+  }
+
+  /** @internal */
+  override get identity(): CallerIdentity | undefined {
+    const below = this.below.identity;
+    return below && { ...below, namespace: Buffer.concat([below.namespace, this.#namespace.prefix]) };
   }
 
   override async call<Req, Res>(

@@ -13,7 +13,8 @@ import type { Bytes } from '../arguments.ts';
 import type { Client } from '../client.ts';
 import { callOptionSchema, validateOptions } from '../known-options.ts';
 import { keyWithPrefix, backOffAfterConflict, uniqueValue } from './keys.ts';
-import { QueueConsumer, rethrowWithPrefixes } from './queue-consumer.ts';
+import { rethrowWithPrefixes } from './queue-claims.ts';
+import { QueueConsumer } from './queue-consumer.ts';
 import { runInTurn } from './turns.ts';
 import { recoverLostResponse } from '../failover/outage.ts';
 import { responseRevision } from '../revision.ts';
@@ -51,7 +52,7 @@ export class PriorityQueue extends QueueConsumer {
       const isStored = await runInTurn(this.client, name, options, (turn) => {
         turn.limit();
         return this.#tryEnqueue(value, prefix, options);
-      }).catch((error: unknown) => rethrowWithPrefixes(error, this.prefix));
+      }).catch((error: unknown) => rethrowWithPrefixes(error, this.prefix, guardKey(this.prefix)));
       if (isStored) return;
       await backOffAfterConflict(attempt, options);
     }

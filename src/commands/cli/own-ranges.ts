@@ -1,7 +1,8 @@
 /** What "all keys" means for a user who may read only some. It is found without a request that would be denied. */
 import { describeRange, type KeyRange } from '../../api/key-range-text.ts';
 import { emptyBytes, equalBytes, keyAfter, prefixEnd } from '../../base/bytes.ts';
-import { clipRanges, coversRange, fetchReadableRanges } from '../../bulk/auth/readable-ranges.ts';
+import { clipRanges, coversRange } from '../../api/granted-ranges.ts';
+import { fetchReadableRanges } from '../../bulk/auth/readable-ranges.ts';
 import { writeStderr } from '../process/output.ts';
 import { loadTlsFromFlags } from './connection/client-options.ts';
 import type { CommandInvocation } from './invocation.ts';
@@ -26,7 +27,7 @@ async function findUserName({ flags }: CommandInvocation): Promise<string> {
   const token = flags.string('auth-jwt-token') || undefined;
   const [user = ''] = flags.string('user').split(':');
   if (token === undefined && (user !== '' || flags.string('cert') === '')) return user;
-  const { userFromTokenOrCert } = await import('../../console/certified-user.ts');
+  const { userFromTokenOrCert } = await import('../../client/certified-user.ts');
   return userFromTokenOrCert({ token, tls: loadTlsFromFlags(flags) });
 }
 

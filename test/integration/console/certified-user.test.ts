@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
 import { Auth } from '../../../src/api/gen/methods.ts';
 import type { ClusterAccess } from '../../../src/console/access.ts';
-import { userFromTokenOrCert } from '../../../src/console/certified-user.ts';
+import { userFromTokenOrCert } from '../../../src/client/certified-user.ts';
 import { resolveUserPermissions } from '../../../src/console/methods/users.ts';
 import { TestCA } from '../../support/certificates.ts';
 import { scratch } from '../../support/scratch.ts';

@@ -7,7 +7,7 @@ import { Auth } from '../../../api/gen/methods.ts';
 import { findEtcdErrorName } from '../../../bulk/txn-splitter.ts';
 import { Client } from '../../../client/client.ts';
 import type { ClientOptions } from '../../../client/options.ts';
-import { userFromTokenOrCert } from '../../../console/certified-user.ts';
+import { userFromTokenOrCert } from '../../../client/certified-user.ts';
 import { canPromptOnTerminal } from '../../../host/platform/terminal.ts';
 import { stdin } from '../../process/output.ts';
 import { askPasswordOnTerminal } from '../../process/password.ts';

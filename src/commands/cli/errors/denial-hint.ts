@@ -7,7 +7,7 @@ import { RpcError } from '../../../api/status.ts';
 import { describeRange, isAllKeys, type KeyRange } from '../../../api/key-range-text.ts';
 import { prefixEnd } from '../../../base/bytes.ts';
 import { quote } from '../../../base/text/quote.ts';
-import { userFromTokenOrCert } from '../../../console/certified-user.ts';
+import { userFromTokenOrCert } from '../../../client/certified-user.ts';
 import { UserPermissions } from '../../../server/auth/permissions.ts';
 import { checkRequestPermissions } from '../../../server/auth/request-check.ts';
 import { findAuthRule } from '../../../server/auth/rpc-auth-rules.ts';

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { clipRanges, coversRange, mergeReadGrants } from '../../../../src/bulk/auth/readable-ranges.ts';
-import { UserPermissions } from '../../../../src/server/auth/permissions.ts';
-import { compareBytes, emptyBytes, keyAfter } from '../../../../src/base/bytes.ts';
-import { fc } from '../../commands/seeded-fast-check.ts';
+import { clipRanges, coversRange, mergeGrants } from '../../../src/api/granted-ranges.ts';
+import { UserPermissions } from '../../../src/server/auth/permissions.ts';
+import { compareBytes, emptyBytes, keyAfter } from '../../../src/base/bytes.ts';
+import { fc } from '../commands/seeded-fast-check.ts';
 
 const keys = ['a', 'a/', 'a/1', 'a0', 'b', 'c', 'd'].map((text) => Buffer.from(text));
 const unbounded = new Uint8Array(1);
@@ -18,7 +18,7 @@ it("merged and clipped grants hold exactly the keys that the server's own check 
   await fc.assert(
     fc.property(fc.array(grant, { maxLength: 5 }), range, (grants, bounds) => {
       const server = new UserPermissions(grants);
-      const ranges = clipRanges(mergeReadGrants(grants), bounds);
+      const ranges = clipRanges(mergeGrants(grants, 'read'), bounds);
       for (const { key, rangeEnd } of ranges) expect(server.allows(key, rangeEnd, false)).toBe(true);
       for (const key of keys) {
         const isInBounds =

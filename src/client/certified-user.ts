@@ -1,6 +1,5 @@
 /** Determines the user name of a client that authenticates with a token or certificate instead of a password. */
-import { X509Certificate } from 'node:crypto';
-import type { ClientOptions } from '../client/options.ts';
+import type { ClientOptions } from './options.ts';
 import { reloadChannelTls } from '../wire/client/channel-options.ts';
 
 /** The user named by the token, or else the certificate's common name; empty if there is neither. */
@@ -8,9 +7,11 @@ export function userFromTokenOrCert({ token, tls }: Pick<ClientOptions, 'token' 
   try {
     if (token !== undefined) return parseJwtUser(token);
     const cert = reloadChannelTls(tls)?.cert;
+    // Loaded here, since every command would otherwise pay for it at its start.
+    const { X509Certificate } = process.getBuiltinModule('node:crypto');
     return cert === undefined ? '' : (/^CN=(.*)$/m.exec(new X509Certificate(cert).subject)?.[1] ?? '');
   } catch {
-    // Ignore an unreadable token or certificate. The name is only for display; the cluster validates the credentials.
+    // Ignore an unreadable token or certificate. The cluster validates the credentials.
     return '';
   }
 }
