@@ -192,7 +192,8 @@ export class Fingerprinter {
     const continues = (proven: FingerprintedBackup): boolean =>
       this.#earlier.every((one) => {
         if (backupHistoryId(one) !== backupHistoryId(proven)) return true;
-        if (!isBefore(one)) return canPositionPrecede(here, one);
+        // Every store contains an empty backup, also one that was wiped after `one`.
+        if (!isBefore(one)) return (proven.revision > 1 || one.revision <= 1) && canPositionPrecede(here, one);
         // If `one` is newer than `proven`, this snapshot lacks the marker lease that was granted right after backup
         // `one`. If the raft term has changed since `one`, assume that the cluster has lost that backup's writes.
         // Within one term no writes are lost, so the snapshot was simply taken just before the lease was granted.

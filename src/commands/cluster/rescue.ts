@@ -10,6 +10,7 @@ import { isGrpcProxyMemberList, fetchMemberList } from '../../client/health/memb
 import type { MemberHealth } from '../../client/health/presence.ts';
 import { checkCluster } from '../../client/health/cluster-check.ts';
 import { secondConnectionOptions, unresolvableEndpoint } from '../cli/connection/client-options.ts';
+import { parseRevisionBump } from '../cli/flags/bump-flag.ts';
 import { promptYesNo, requireTerminal } from '../cli/terminal/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { defineCommand, type FlagsOf, type FlagSpec, resultFormats } from '../cli/spec.ts';
@@ -26,7 +27,7 @@ import {
 import { listenForPeerConnection } from '../../ops/peer-listener.ts';
 import type * as offlineTools from '../util/offline.ts';
 import type { RescueCopySpace, SurvivingMember } from '../util/offline.ts';
-import { defaultRevisionBump, revisionBumpMax } from '../../server/membership/revision-bump-limits.ts';
+import { defaultRevisionBump } from '../../api/revision-bump.ts';
 import type { OfflineToolContext } from '../../server/offline/tool-context.ts';
 import { runOfflineTool } from '../util/run-tool.ts';
 import { formatUnpaddedHexId } from '../../base/text/hex-id.ts';
@@ -97,9 +98,7 @@ export const rescueCommand = defineCommand({
         'cluster rescue: the path of a data directory is empty; is a variable not set?',
         'emptyArgument',
       );
-    const bumpRevision = flags.int('bump-revision');
-    if (bumpRevision > revisionBumpMax)
-      throw badArgsError(`--bump-revision must be at most ${revisionBumpMax}`, 'flagOutOfRange');
+    const bumpRevision = parseRevisionBump(flags);
     const walDir = flags.string('wal-dir');
     if (walDir !== '' && args.length > 1)
       throw badArgsError('--wal-dir can only be used with a single data directory', 'walDirWithMultipleDataDirs');
@@ -262,7 +261,7 @@ function checkSameCluster(found: readonly SurvivingMember[]): void {
     throw new CommandError(
       ExitCode.Error,
       `nothing was done: ${nameOf(removed, removed.memberId)} (${removed.dataDir}) was removed from its cluster, and cannot be used. The other members may have later writes, so look for their data directories first. ` +
-        `If nothing else is left, start a new cluster with the removed member's data: tsetcd util snapshot restore ${quoteShellWord(`${removed.dataDir}/member/snap/db`)} --skip-hash-check --data-dir NEW`,
+        `If nothing else is left, start a new cluster with the removed member's data: tsetcd util snapshot restore ${quoteShellWord(`${removed.dataDir}/member/snap/db`)} --skip-hash-check --data-dir NEW --bump-revision=${defaultRevisionBump} --mark-compacted`,
       { reason: 'survivorRemoved' },
     );
   // Two raft logs are comparable only while their members belong to the same cluster, so check whether one member has
@@ -564,6 +563,7 @@ function formatRescueReport(
     'Before you decide (docs/runbooks/quorum-loss.md):',
     `  ${name(newest.memberId)} has the data of ${describeRevision(newest)}.`,
     '  A backup may be newer. If `tsetcd backup list --from LOCATION` shows a higher revision, restore that instead.',
+    '  A standby may be newer too: `tsetcd make-mirror --promote --dry-run STANDBY` shows the last revision that it has received.',
   );
   const bump = Math.max(newest.bumpedBy, newest.isEtcd ? 0 : bumpRevision);
   if (bump > 0)

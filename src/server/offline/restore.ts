@@ -109,6 +109,8 @@ export type RestoredMemberOptions = Omit<SnapshotRestoreOptions, 'path' | 'skipH
  * has nothing else to do but show progress.
  */
 const importSliceMs = 50;
+/** etcdutl takes any amount, so `snapshot restore` refuses only what could overflow the store's 48 bits for a revision. */
+const restoreBumpMax = 2 ** 47;
 
 /**
  * Creates a new member's data directory from a snapshot. A failed restore may leave a directory that is marked as
@@ -182,6 +184,11 @@ async function prepareRestore(
 ): Promise<{ readonly founding: BootstrapState; readonly dataDir: string; readonly walDir: string }> {
   if (options.bumpRevision > 0 !== options.markCompacted)
     throw new OfflineToolError('--mark-compacted required if --revision-bump > 0', { exitCode: badArgsExitCode });
+  if (options.bumpRevision > restoreBumpMax)
+    throw new OfflineToolError(`--bump-revision must be at most ${restoreBumpMax}`, {
+      exitCode: badArgsExitCode,
+      reason: 'flagOutOfRange',
+    });
   const founding = await resolveBootstrapState(tool, options);
   const dataDir = options.dataDir === '' ? `${options.name}.etcd` : stripTrailingSlashes(options.dataDir);
   const walDir = options.walDir === '' ? '' : stripTrailingSlashes(options.walDir);

@@ -3,6 +3,7 @@
  * part of the store, that part is cut off, in memory, so that the member applies its entries again.
  */
 import { type Disk, DiskError } from '../../base/disk.ts';
+import { defaultRevisionBump } from '../../api/revision-bump.ts';
 import { StoreCorruptError } from '../../store/backend.ts';
 import { defaultBackendOptions, openBackend } from '../../store/revlog/log-backend.ts';
 import { type DataDirPaths, UnusableDataError } from '../bootstrap/data-dir.ts';
@@ -63,7 +64,7 @@ function withRestoreHint(error: unknown, disk: Disk, { walDir, databaseFile }: D
     (cause.path.startsWith(walDir) || cause.path.endsWith('.snap'));
   const isCorrupt = [WalError, SnapshotFileError, UnusableDataError].some((kind) => cause instanceof kind);
   if (!isCorrupt && !isUnreadable && !isWalMissing) return error;
-  const restore = `to save the data without the WAL, as a new cluster, run: tsetcd util snapshot restore ${databaseFile} --skip-hash-check --skip-corrupt --data-dir NEW`;
+  const restore = `to save the data without the WAL, as a new cluster, run: tsetcd util snapshot restore ${databaseFile} --skip-hash-check --skip-corrupt --data-dir NEW --bump-revision=${defaultRevisionBump} --mark-compacted`;
   return new OfflineToolError(error.message, {
     cause: error,
     hint: hint === undefined ? restore : `${hint}; ${restore}`,

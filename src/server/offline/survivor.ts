@@ -10,6 +10,7 @@ import { InternalRaftRequest, Metadata } from '../../api/gen/etcdserverpb.ts';
 import { ConfChangeCodec } from '../../api/gen/raftpb.ts';
 import { equalBytes, utf8Text } from '../../base/bytes.ts';
 import { DiskError } from '../../base/disk.ts';
+import { defaultRevisionBump } from '../../api/revision-bump.ts';
 import { ConfChangeType, type Entry, EntryType, type MemberId } from '../../raft/types.ts';
 import { type DataDirPaths, stripTrailingSlashes } from '../bootstrap/data-dir.ts';
 import { isV2Request } from '../apply/v2-request.ts';
@@ -38,6 +39,7 @@ import {
   rescueCopyWalPath,
   raftTermAtIndex,
 } from './rescue-copy.ts';
+import { applyInitialMembers } from './initial-members.ts';
 import { openMemberDir } from './member-dir.ts';
 import type { PersistedRaftState } from '../bootstrap/inspect-data-dir.ts';
 import { readRaftState } from './migrate-data-dir.ts';
@@ -179,7 +181,7 @@ function checkLog(
 ): void {
   const index = metaNumber(store.entries('meta'), 'consistent_index');
   const { lastIndex } = raft.wal;
-  const withoutLog = `start a new cluster from the store alone: tsetcd util snapshot restore ${paths.databaseFile} --skip-hash-check --data-dir NEW`;
+  const withoutLog = `start a new cluster from the store alone: tsetcd util snapshot restore ${paths.databaseFile} --skip-hash-check --data-dir NEW --bump-revision=${defaultRevisionBump} --mark-compacted`;
   if (logIsElsewhere && (index > lastIndex || !isLogOf(store, raft)))
     throw new OfflineToolError(
       `nothing was done: the log in ${paths.walDir} does not belong to ${paths.dataDir}. Give the --wal-dir that this member has run with. ` +
@@ -308,7 +310,14 @@ export function forceSingleMemberCluster(tool: OfflineToolContext, options: Forc
       const { wal, entries, hardState, metadata, snapshot } = recovered;
       try {
         const { index: snapshotIndex = 0, term: snapshotTerm = 0 } = snapshot?.metadata ?? {};
-        const backend = await readMembership(tool, dataDir, snapshotIndex);
+        const wanted = wasLastRunByEtcd(tool, paths) ? 0 : (options.bumpRevision ?? 0);
+        const bump = wanted - sumRescueBumps(entries);
+        let backend = await readMembership(tool, dataDir, snapshotIndex);
+        // A raft snapshot needs a store that has applied an entry.
+        if (bump > 0 && backend.consistentIndex === 0) {
+          await applyInitialMembers(tool, paths, entries);
+          backend = await readMembership(tool, dataDir, snapshotIndex);
+        }
         const { added, hardState: forced } = planForceNewCluster({
           config: { initialAdvertisePeerUrls: options.peerUrls, maxLearners: Infinity },
           memberId: Metadata.decode(metadata).NodeID,
@@ -318,8 +327,6 @@ export function forceSingleMemberCluster(tool: OfflineToolContext, options: Forc
           snapshotTerm,
           hardState,
         });
-        const wanted = wasLastRunByEtcd(tool, paths) ? 0 : (options.bumpRevision ?? 0);
-        const bump = wanted - sumRescueBumps(entries);
         if (bump > 0) {
           if (snapshot === undefined)
             await Promise.race([snapshotStore(dataDir, recovered, snapshotter, backend), failure]);

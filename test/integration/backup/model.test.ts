@@ -170,7 +170,7 @@ it.each(Object.entries(faults))(
   { timeout: 120_000 },
   async (_what, fault) => {
     const found = async (): Promise<unknown> => {
-      for (let world = 1; world <= 20; world++) {
+      for (let world = 1; world <= 60; world++) {
         const backups = new BackupSimulation(world, { ...fault, skipsRestores: true });
         try {
           for (let i = 0; i < stepsEach; i++) await backups.step();

@@ -6,6 +6,7 @@ import { beforeAll, expect, it } from 'vitest';
 import { KV, Lease } from '../../../../src/api/gen/methods.ts';
 import { runContinuousBackup } from '../../../../src/commands/backup/continuous.ts';
 import { adviseOnRevisionBump } from '../../../../src/commands/backup/new-cluster.ts';
+import { formatSegmentName, parseSegmentName } from '../../../../src/backup/continuous/segment.ts';
 import type { Manifest } from '../../../../src/backup/catalog.ts';
 import { openReadOnlyStore } from '../../../../src/server/offline/store.ts';
 import { createOfflineToolContext } from '../../../../src/commands/util/offline.ts';
@@ -157,6 +158,51 @@ it('restore suggests --bump-revision while the result is below the last known re
   expect(await advises('too-little', earlier, '--bump-revision=1', '--mark-compacted')).toBe(true);
   expect(await advises('bumped', earlier, '--bump-revision=100', '--mark-compacted')).toBe(false);
   expect(await advises('newest', noBump)).toBe(false);
+});
+
+it('restore refuses an amount that the store cannot hold', async () => {
+  expect(await restore('huge', '--bump-revision=300000000000000')).toMatchObject({ code: 128 });
+  await cli.run(['backup', 'fetch', at('huge.db'), `--from=${backups}`]);
+  const words = [at('huge.db'), `--data-dir=${at('huge')}`, '--bump-revision=300000000000000', '--mark-compacted'];
+  expect(await cli.run(['util', 'snapshot', 'restore', ...words])).toMatchObject({ code: 128 });
+});
+
+it("restore's flags for `snapshot restore` give another member the same revision", async () => {
+  const cluster = '--initial-cluster=a=http://127.0.0.1:1,b=http://127.0.0.1:2';
+  const { stderr } = await restore('mixed-a', cluster, '--name=a', '--initial-advertise-peer-urls=http://127.0.0.1:1');
+  const flags = /`snapshot restore`, pass (.*)/.exec(stderr)[1].split(' ');
+  await cli.run(['backup', 'fetch', at('mixed.db'), `--from=${backups}`]);
+  const own = [`--data-dir=${at('mixed-b')}`, '--name=b', '--initial-advertise-peer-urls=http://127.0.0.1:2'];
+  await cli.run(['util', 'snapshot', 'restore', at('mixed.db'), cluster, ...own, ...flags]);
+  expect((await revisionsIn(at('mixed-b'))).at(-1)).toBe(last + 1e9);
+});
+
+it.each([[[]], [['--backup=NAME']]])('restore %j continues above the changes of another chain', async (words) => {
+  const location = at(`recovered${words.length}`);
+  cpSync(backups, location, { recursive: true });
+  const segment = readdirSync(location).find((name) => name.endsWith(`-${last}.changes`));
+  const raised = formatSegmentName({
+    ...parseSegmentName(segment),
+    chainId: '0'.repeat(parseSegmentName(segment).chainId.length),
+    from: 1e9 + 50,
+    to: 1e9 + 50,
+  });
+  cpSync(join(location, segment), join(location, raised));
+  const cluster = [
+    '--initial-cluster=default=http://localhost:2380,b=http://127.0.0.1:2',
+    '--initial-cluster-token=own',
+  ];
+  const selection = [`--revision=${last}`, ...words.map((word) => word.replace('NAME', base.name))];
+  const { stdout, stderr } = await cli.run([
+    'backup',
+    'restore',
+    `--from=${location}`,
+    `--data-dir=${location}.etcd`,
+    ...selection,
+    ...cluster,
+  ]);
+  expect(stdout).toContain(`revision ${last + 2e9}`);
+  expect(stderr).toContain('--initial-cluster-token=own+2000000000 --bump-revision=2000000000');
 });
 
 it('restore advises two billion if a rescue has raised the revision since the backup', () => {

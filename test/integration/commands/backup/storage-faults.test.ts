@@ -67,7 +67,9 @@ it.each([
     const failed = await restore();
     expect(failed).toMatchObject({ code: 1, isCreated: false });
     expect(failed.stderr).toContain(`--backup=${older} --revision=2`);
-    expect((await restore([`--backup=${older}`, '--revision=2'])).code).toBe(0);
+    // The unread backup may be that of a recovered cluster.
+    const restored = await restore([`--backup=${older}`, '--revision=2']);
+    expect(restored).toMatchObject({ code: 0, stdout: expect.stringContaining('revision 2000000002') });
   },
 );
 
@@ -144,10 +146,11 @@ it('`run --whole-every` and `verify --max-age` warn of a full backup in an archi
     });
 });
 
-it('`verify --max-age` reads only the newest manifests if they are fresh', async () => {
+it('`verify --max-age --cluster-id` reads only the newest manifests if they are fresh', async () => {
   for (let day = 10; day < 30; day++)
     service.files.set(`etcd/etcd-202001${day}T000000Z-0a1b2c3d.json`, Buffer.from('{'));
-  expect((await backup(['verify', '--max-age=1h'])).code).toBe(0);
+  const { clusterId } = JSON.parse(String(service.files.get(manifestKey(newer))));
+  expect((await backup(['verify', '--max-age=1h', `--cluster-id=${clusterId}`])).code).toBe(0);
   expect(service.requests.filter((line) => line.endsWith('.json'))).toHaveLength(4);
 });
 

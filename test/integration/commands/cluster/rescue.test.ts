@@ -82,6 +82,7 @@ describe('the report of `cluster rescue`', () => {
 Before you decide (docs/runbooks/quorum-loss.md):
   m1 has the data of revision 7.
   A backup may be newer. If \`tsetcd backup list --from LOCATION\` shows a higher revision, restore that instead.
+  A standby may be newer too: \`tsetcd make-mirror --promote --dry-run STANDBY\` shows the last revision that it has received.
   The rescue adds 1000000000 to that revision, and compacts the history, so watchers must read their keys again.
 `;
 

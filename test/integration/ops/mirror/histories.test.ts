@@ -1,7 +1,7 @@
 // Runs the real mirror between two fake clusters, through seeded sequences of normal events and data loss. The mirror
 // must not discard an acknowledged value without --force, and must not refuse to sync after a normal event.
 //
-// Ambiguous cases, such as an empty source, are in `refusal.test.ts`. Before the source loses data, the mirror always
+// Ambiguous cases, such as an empty source, are in `refusal.test.ts`. Except before a rescue, the mirror always
 // gets one second to replace its marker lease, by which it recognizes the source's history.
 // @module-tag long
 import { setImmediate } from 'node:timers/promises';
@@ -89,6 +89,13 @@ class History {
       this.#stop();
       for (const isPromoted of [true, false]) await setPromoted(this.#standby.client, isPromoted, 0);
     },
+    rescueWithoutLoss: async () => {
+      await this.#expectConvergence();
+      if (this.#pick([true, false])) this.#stop();
+      this.#primary.restore(this.#primary.backUp(), 1e9);
+      this.#replaceKeys();
+      await this.#expectConvergence();
+    },
     compact: () => this.#pickCluster().compact(),
     backUp: () => this.#backups.push(this.#primary.backUp()),
     restartCluster: (cluster = this.#pickCluster()) => cluster.restore(cluster.backUp()),
@@ -138,6 +145,17 @@ class History {
       await setPromoted(this.#standby.client, false, 0);
       if (this.#mirror === undefined) this.#start();
       await this.#forceAfterRefusal('mirrorUnmirroredWrites');
+    },
+    /** Loses a mirrored write that is younger than the marker lease. Clients write again before the mirror checks. */
+    rescueLosingLastWrite: async () => {
+      await this.#expectConvergence();
+      const survivor = this.#primary.backUp();
+      this.#write([[`app/${this.#serial}`, `${this.#serial++}`]]);
+      await this.#expectConvergence();
+      const good = this.#standby.contents();
+      if (this.#pick([true, false])) this.#stop();
+      this.#primary.restore({ ...survivor, leases: this.#primary.backUp().leases }, this.#pick([1e9, 2e9]));
+      await this.#expectKept(good);
     },
     wipeStandby: () => (this.#standby.restore(emptyState), this.#expectConvergence()),
     swap: async () => {
