@@ -132,7 +132,7 @@ export class Mutex {
       const queue = { signal: waitSignal, waiterKeyPattern: waiterSuffixPattern, holders: this.holders };
       if (mode === 'try')
         return (await findPrecedingWaiter(session.client, prefix, revision, queue)).blockers.length === 0;
-      await waitForTurn(session.client, prefix, { key, revision, expiredMessage: 'mutex: session is expired' }, queue);
+      await waitForTurn(session, prefix, { key, revision, expiredMessage: 'mutex: session is expired' }, queue);
       return true;
     });
   }

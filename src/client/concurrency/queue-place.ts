@@ -15,7 +15,13 @@ import {
 } from './local-lock.ts';
 import { LockKeyMonitor } from './lock-key-monitor.ts';
 import type { Session, WaitOptions } from './session.ts';
-import { awaitKeyDeletionBriefly, deleteAbandonedKey, deleteWaiterKey, isRetryableDeleteError } from './wait-queue.ts';
+import {
+  awaitKeyDeletionBriefly,
+  deleteAbandonedKey,
+  deleteWaiterKey,
+  isRefusedLogin,
+  isRetryableDeleteError,
+} from './wait-queue.ts';
 import { type Acquisition, cancelledError } from './pending-acquisitions.ts';
 
 /** One stay in the queue. The calls that acquire the lock at the same time share it. */
@@ -97,7 +103,7 @@ export class QueuePlace {
       } catch (error) {
         if (mode === 'try' && (acquisition.isCancelled || stay.withdrawn.signal.aborted) && !signal.aborted)
           return false;
-        wait.signal.throwIfAborted();
+        if (!isRefusedLogin(error)) wait.signal.throwIfAborted();
         throw error;
       } finally {
         wait.release();
@@ -105,7 +111,8 @@ export class QueuePlace {
         if (--stay.calls === 0 && stay.held === undefined && this.#stay === stay) await this.abandon(stay);
       }
     } catch (error) {
-      signal.throwIfAborted();
+      // A refused login is also why the session has ended.
+      if (!isRefusedLogin(error)) signal.throwIfAborted();
       throw error;
     } finally {
       release();

@@ -91,6 +91,16 @@ export class Session {
     return this.#closed;
   }
 
+  /** The lease's TTL, ms. @internal */
+  get ttlMs(): number {
+    return 3 * this.#kept.everyMs;
+  }
+
+  /** The time until the lease expires unless it is renewed, ms. @internal */
+  get remainingMs(): number {
+    return this.#kept.remainingMs;
+  }
+
   /** Stops renewing the lease without revoking it, so that it expires after its TTL. */
   orphan(): void {
     checkArgumentCount(arguments, 0, 'session.orphan()');

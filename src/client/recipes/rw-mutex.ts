@@ -14,6 +14,7 @@ import {
   awaitKeyDeletionBriefly,
   deleteAbandonedKey,
   isRetryableDeleteError,
+  isRefusedLogin,
   leaveLockQueue,
   waitForTurn,
 } from '../concurrency/wait-queue.ts';
@@ -155,7 +156,7 @@ export class RWMutex {
     try {
       const revision = await joined;
       const own = { key, revision, expiredMessage: 'session is expired' };
-      await waitForTurn(client, keyWithPrefix(this.#prefix, before), own, { signal });
+      await waitForTurn(this.#session, keyWithPrefix(this.#prefix, before), own, { signal });
       if (acquisition.isCancelled) throw cancelledError();
       this.#holds = [
         ...this.#holds.filter((held) => !held.isDeleted),
@@ -163,7 +164,7 @@ export class RWMutex {
       ];
     } catch (error) {
       await acquisition.leave();
-      signal.throwIfAborted();
+      if (!isRefusedLogin(error)) signal.throwIfAborted();
       throw acquisition.isCancelled ? cancelledError() : error;
     } finally {
       release();
