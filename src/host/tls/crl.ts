@@ -18,8 +18,10 @@ const bitString = 0x03;
 const utf8String = 0x0c;
 /** Marks the serial numbers whose issuer must be compared, so that other handshakes skip that work. */
 const someIssuer = '?';
-/** A serial number of this many hexadecimal digits is random, so no other CA has issued it too. */
-const uniqueSerialDigitsMin = 16;
+/** Does the same for the first list. */
+const firstIssuer = '!';
+/** A serial number of this many hexadecimal digits is random or a timestamp, so no other CA has issued it too. */
+const uniqueSerialDigitsMin = 10;
 
 /**
  * Reads one list in DER, or all lists of a PEM file, for `isRevoked`. Serial numbers are in upper-case hexadecimal without
@@ -34,9 +36,10 @@ export function parseRevokedSerials(file: Uint8Array): ReadonlySet<string> {
   for (const [index, der] of splitLists(asBuffer(file)).entries()) {
     const { issuer, serials } = parseList(der);
     const name = digestName(der, issuer);
+    const mark = index === 0 ? firstIssuer : someIssuer;
     for (const serial of serials) {
       const isUnique = index === 0 && serial.length >= uniqueSerialDigitsMin;
-      revoked.add(isUnique ? serial : `${serial} ${someIssuer}`).add(`${serial} ${name}`);
+      revoked.add(isUnique ? serial : `${serial} ${mark}`).add(`${serial} ${name}`);
     }
   }
   return revoked;
@@ -53,11 +56,16 @@ export function isRevoked(
 ): boolean {
   const serial = normalizeCertSerial(serialNumber);
   if (isLeaf && revoked.has(serial)) return true;
-  if (!revoked.has(serial) && !revoked.has(`${serial} ${someIssuer}`)) return false;
+  if (![serial, `${serial} ${firstIssuer}`, `${serial} ${someIssuer}`].some((entry) => revoked.has(entry)))
+    return false;
   const [body] = childrenOrNone(raw, parseDerValue(raw, 0, raw.length));
   const [, issuer] = childrenOrNone(raw, body).filter(({ tag }) => tag === sequence);
   return revoked.has(`${serial} ${digestName(raw, issuer)}`);
 }
+
+/** Whether the first list has this serial number, which is too short to revoke a certificate of another CA. */
+export const isShortSerialInFirstList = (revoked: ReadonlySet<string>, serialNumber: string): boolean =>
+  revoked.has(`${normalizeCertSerial(serialNumber)} ${firstIssuer}`);
 
 /** Identifies a name regardless of string types, case and spacing (RFC 5280, section 7.1). */
 function digestName(der: Buffer, name: DerValue | undefined): string {
