@@ -1,7 +1,7 @@
 // Tests how the auth store identifies callers, invalidates tokens when users change, and hashes passwords.
 import { beforeEach, describe, expect, it } from 'vitest';
 import { AuthRoleGetResponse, InternalRaftRequest } from '../../../../src/api/gen/etcdserverpb.ts';
-import type { RaftRequest } from '../../../../src/api/proposal.ts';
+import type { AuthInfo, RaftRequest } from '../../../../src/api/proposal.ts';
 import { errors, type Status } from '../../../../src/api/status.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { silentLog } from '../../../../src/base/log.ts';
@@ -245,11 +245,32 @@ describe('BucketAuthStore and JWTs', () => {
     expect(identify(store)).toMatchObject({ error: undefined, info: { username: 'root' } });
   });
 
-  it('judges a token by its stamp if a snapshot has replaced the changes since the login', () => {
-    const store = makeJwtStore('hash');
-    change(store, { authRoleAdd: { name: 'other' } });
-    store.restore();
-    expect(identify(store).error).toBe(errors.invalidAuthToken);
+  it('still refuses a token after the same password was set, once it has loaded the stored state', () => {
+    const backend = new ModelBackend();
+    let token: AuthInfo | undefined;
+    const open = () => makeStore({ backend, tokens: { ...tokens, info: () => token } });
+    const [store, password] = [open(), { name: 'root', hashedPassword: btoa('hash') }];
+    change(store, { authUserAdd: password });
+    change(store, { authUserGrantRole: { user: 'root', role: 'root' } });
+    change(store, { authEnable: {} });
+    token = { username: 'root', revision: store.revision };
+    const login = store.loginOf(new Map([['token', ['jwt']]]), {
+      address: '',
+      commonName: undefined,
+      viaGateway: false,
+    })!;
+    token = { ...token, ...login };
+    const lagging = open();
+    expect(identify(lagging).error).toBeUndefined();
+
+    change(store, { authUserChangePassword: password });
+    lagging.restore();
+    for (const member of [open(), lagging]) {
+      expect(identify(member).error).toBe(errors.invalidAuthToken);
+      expect(member.isLoginValid(login)).toBe(true);
+    }
+    token = { ...token, revision: store.revision };
+    expect(identify(open()).error).toBeUndefined();
   });
 
   it.each([
