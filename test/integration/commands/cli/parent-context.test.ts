@@ -80,6 +80,9 @@ describe('while the context prod is current', () => {
 
   it('a variable that the parent has overridden does not reach the child', async () => {
     expect(await failure(await readChildEnv('--context staging lock l', { TSETCD_CONTEXT: 'prod' }))).toEqual(refusal);
+    expect(await failure(await readChildEnv('--endpoints @staging lock l', { TSETCD_CONTEXT: 'prod' }))).toEqual(
+      refusal,
+    );
     for (const [env, flag] of [
       [{ ETCDCTL_CONTEXT: 'prod' }, '--context staging'],
       [{ ETCDCTL_ENDPOINTS: endpoints['prod'] }, '--endpoints @staging'],
@@ -93,6 +96,17 @@ describe('while no context is current', () => {
   // The default endpoint may belong to somebody else's member.
   const checkWithoutConnecting = (env: NodeJS.ProcessEnv) =>
     findFallbackError(new ParsedFlags(allGlobalFlags), allGlobalFlags, env);
+
+  it("a child refuses the default endpoint if --endpoints has overridden the variable's context", async () => {
+    const env = await readChildEnv('--endpoints @staging lock l', { TSETCD_CONTEXT: 'prod' });
+    expect(checkWithoutConnecting(env)).toMatchObject({ reason: 'contextOfParent' });
+  });
+
+  it("a child keeps the variable if --endpoints selects its context's cluster", async () => {
+    expect(await readChildEnv('--endpoints @prod lock l', { TSETCD_CONTEXT: 'prod' })).toMatchObject({
+      TSETCD_CONTEXT: 'prod',
+    });
+  });
 
   it('a child of a named context does not fall back to the default endpoint', async () => {
     const env = await readChildEnv('--context staging lock l');
