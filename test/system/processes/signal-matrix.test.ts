@@ -3,6 +3,7 @@
 // TSETCD_FULL=1 runs every row, instead of some for each start and event.
 // @module-tag long
 import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, it } from 'vitest';
@@ -21,7 +22,7 @@ note 'pid', $$;
 select undef, undef, undef, 0.05 until -e 'go' or time - $^T > 120;
 note 'finished', '';`;
 
-/** The line to type, where W is the wrapper and J its command. Only `script` has no terminal. */
+/** The line to type, where W is the wrapper and J its command. */
 const starts = {
   script: 'W J; :',
   foreground: 'W J',
@@ -31,8 +32,11 @@ const starts = {
   'nohup in the foreground': 'nohup W J',
   'under timeout': 'timeout 200 W J',
   'around timeout': 'W timeout 200 J',
+  'with a step in its own group': `W perl -e '$SIG{TERM} = sub {}; $SIG{USR1} = sub { kill USR1 => $step }; $step = fork or setpgrp, exec @ARGV; wait' J`,
 };
 type Start = keyof typeof starts;
+const hasStep = (start: Start): boolean => start === 'with a step in its own group';
+const hasTerminal = (start: Start): boolean => start !== 'script' && !hasStep(start);
 
 const dir = scratch().dir;
 let endpoint: string;
@@ -69,11 +73,11 @@ async function startRow(start: Start, program: 'lock' | 'flock', ttlSeconds = 60
   const words = { W: program === 'flock' ? 'flock file' : lock, J: 'perl ../job.pl 2>log' };
   const line = starts[start].replace(/[WJ]/g, (letter) => words[letter as 'W' | 'J']);
   const env = { PATH: process.env['PATH'], HOME: cwd, HISTFILE: '/dev/null' };
-  const terminal = start === 'script' ? undefined : new Terminal(['bash', '--norc', '-i'], { cwd, env });
+  const terminal = !hasTerminal(start) ? undefined : new Terminal(['bash', '--norc', '-i'], { cwd, env });
   if (terminal === undefined) spawn('bash', ['-c', line], { cwd, env, stdio: 'ignore', detached: true });
   else terminal.type(`${line}\n`);
   const job = await until('the job', () => Number(read(join(cwd, 'pid'))) || undefined, 60_000);
-  const wrapper = start === 'around timeout' ? parentOf(parentOf(job)) : parentOf(job);
+  const wrapper = start === 'around timeout' || hasStep(start) ? parentOf(parentOf(job)) : parentOf(job);
   const signals = (): string[] => read(join(cwd, 'signals')).match(/\w+/g) ?? [];
   /** Signals are handled in order. So once this one has arrived, the wrapper has passed on all earlier ones. */
   const flush = async (): Promise<void> => {
@@ -88,9 +92,12 @@ async function startRow(start: Start, program: 'lock' | 'flock', ttlSeconds = 60
     terminal!.type('fg\n');
     await until('the foreground', () => stateOf(wrapper) === 'Z' || readProcessEntry(String(wrapper))?.isForeground);
   };
-  // The witness is started after the command.
+  // The witnesses are started after the command.
   if (program === 'lock')
-    await until('the witness', () => family(wrapper).some((pid) => read(`/proc/${pid}/comm`) === 'cat\n'));
+    await until(
+      'the witnesses',
+      () => family(wrapper).filter((pid) => read(`/proc/${pid}/comm`) === 'cat\n').length === 2,
+    );
   if (start === 'background, then fg') await resume();
   const everyone = family(wrapper).map((pid) => readProcessEntry(String(pid)));
   return {
@@ -173,13 +180,14 @@ const shortRows: Record<Start, RegExp> = {
   'nohup in the background': /hangup/,
   'nohup in the foreground': /hangup/,
   'under timeout': /time limit/,
+  'with a step in its own group': /SIGTERM/,
   'around timeout': /TERM to the group|long Ctrl-Z|KILL to the group/,
 };
 
 function listEvents(start: Start, events: object): string[] {
   return Object.keys(events).filter(
     (event) =>
-      (process.env['TSETCD_FULL'] === '1' || shortRows[start].test(event)) &&
+      ((process.env['TSETCD_FULL'] === '1' && !hasStep(start)) || shortRows[start].test(event)) &&
       !(start === 'script' && event.includes('Ctrl')) &&
       !(start !== 'under timeout' && event === 'the time limit') &&
       !(start === 'around timeout' && event === 'a hangup'),
@@ -189,7 +197,8 @@ function listEvents(start: Start, events: object): string[] {
 describe.concurrent.each(Object.keys(starts) as Start[])('started as: %s', { timeout: 120_000 }, (start) => {
   const rows = listEvents(start, signalEvents).flatMap((event) => {
     // flock passes no signal on.
-    const needsWrapper = event.endsWith('wrapper') || (start === 'around timeout' && /group|Ctrl-C/.test(event));
+    const needsWrapper =
+      event.endsWith('wrapper') || hasStep(start) || (start === 'around timeout' && /group|Ctrl-C/.test(event));
     return (needsWrapper ? (['lock'] as const) : (['lock', 'flock'] as const)).map((program) => ({ program, event }));
   });
 
@@ -209,7 +218,7 @@ describe.concurrent.each(Object.keys(starts) as Start[])('started as: %s', { tim
       signals: mayRepeat ? [...new Set(row.signals())] : row.signals(),
       hasFinished: row.has('finished'),
       hasTerminal: row.has('tty'),
-    }).toEqual({ signals: expected, hasFinished: true, hasTerminal: start !== 'script' });
+    }).toEqual({ signals: expected, hasFinished: true, hasTerminal: hasTerminal(start) });
     await waitForEnd(row.wrapper);
     expect(await client.list(`${row.name}/`)).toEqual([]);
   });
@@ -225,4 +234,10 @@ describe.concurrent.each(Object.keys(starts) as Start[])('started as: %s', { tim
     await waitForEnd(row.wrapper);
     expect(row.log()).toContain('so the command was stopped');
   });
+});
+
+it('lock exits with 130 if only its command has had SIGINT', async ({ expect }) => {
+  const [file, ...args] = [...command, 'lock', 'self', '--endpoints', endpoint, '--', 'sh', '-c', 'kill -INT $$'];
+  const [code, signal] = await once(spawn(file!, args, { stdio: 'ignore', detached: true }), 'exit');
+  expect({ code, signal }).toEqual({ code: 130, signal: null });
 });
