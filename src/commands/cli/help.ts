@@ -132,7 +132,7 @@ function isUtil(program: Pick<CliProgram, 'globals'>): boolean {
 }
 
 function examplesText(program: Pick<CliProgram, 'name'>, spec: CommandSpec): string {
-  if (spec.examples === undefined) return '';
+  if (spec.examples === undefined || spec.examples.length === 0) return '';
   // The name of the program already ends with `util`, or is `etcdutl`.
   const stripUtilPrefix = (command: string): string => command.replace(/^util /, '');
   const columns = availableColumns(program);

@@ -60,17 +60,22 @@ export function formatCommandPath(program: string, path: CommandPath): string {
 
 /**
  * Returns a command as etcd's own tools define it. Removes the subcommands and flags that only tsetcd has, and makes
- * flags of type `seconds` accept only an integer.
+ * flags of type `seconds` accept only an integer. Paragraphs and examples that name a removed flag are left out.
  */
 export function withoutTsetcdOnly(spec: CommandSpec): CommandSpec {
   const { flags = [], persistentFlags = [] } = spec;
   const restrict = (list: readonly FlagSpec[]): FlagSpec[] =>
     list.filter((f) => f.tsetcdOnly !== true).map((f) => (f.type === 'seconds' ? { ...f, type: 'int' } : f));
+  const removedFlags = [...flags, ...persistentFlags].filter((f) => f.tsetcdOnly === true);
+  const applies = (text: string): boolean =>
+    !text.match(/--[\w-]+/g)?.some((word) => removedFlags.some(({ name }) => word === `--${name}`));
   return {
     ...spec,
+    about: spec.about?.filter(applies) ?? [],
+    examples: spec.examples?.filter((e) => e.tsetcdOnly !== true && applies(e.command)) ?? [],
     flags: restrict(flags),
     persistentFlags: restrict(persistentFlags),
-    removedFlags: [...flags, ...persistentFlags].filter((f) => f.tsetcdOnly === true),
+    removedFlags,
     ...(spec.commands === undefined
       ? {}
       : { commands: spec.commands.filter((c) => c.tsetcdOnly !== true).map(withoutTsetcdOnly) }),

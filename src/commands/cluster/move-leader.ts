@@ -19,7 +19,7 @@ export const moveLeaderCommand = defineCommand({
     'Transfers leadership to another voting member, given by name or ID; when invoked as etcdctl, only by ID. The current leader must be one of the given endpoints.',
   ],
   examples: [
-    { command: 'move-leader m2', about: 'to the member with this name' },
+    { command: 'move-leader m2', about: 'to the member with this name', tsetcdOnly: true },
     {
       command: 'move-leader 91bc3c398fb3c146 --endpoints=a:2379,b:2379,c:2379',
       about: 'finding the leader among three',

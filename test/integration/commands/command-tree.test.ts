@@ -340,3 +340,23 @@ describe('loadRootCommand', () => {
     expect((await loadRootCommand(word)).commands).toHaveLength(clientRootCommand.commands!.length);
   });
 });
+
+describe('help under the name etcdctl', () => {
+  it.each([
+    ['put', '--add', 'put greeting hello'],
+    ['get', '--prefix --count-only', '--prefix --keys-only'],
+    ['lock', '--once-per', 'lock backup'],
+    ['txn', '--fail', 'txn --interactive'],
+    ['endpoint health', '--wait', 'endpoint health --cluster'],
+  ])('of %s omits %s, which fails there', async (command, omitted, kept) => {
+    const words = [...command.split(' '), '--help'];
+    const { stdout } = await runCli(words, { program: 'etcdctl' });
+    expect(stdout).not.toContain(omitted);
+    expect(stdout).toContain(kept);
+    expect((await runCli(words)).stdout).toContain(omitted);
+  });
+
+  it('says that del --range skips the delay', async () => {
+    expect((await runCli(['del', '--help'], { program: 'etcdctl' })).stdout).toMatch(/^ +--range .*\s+.*delay/m);
+  });
+});

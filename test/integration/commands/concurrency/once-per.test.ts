@@ -1,8 +1,13 @@
 // Tests `lock --once-per`, and the statuses of `lock` with that flag or `--conflict-exit-code`.
+import { readFileSync } from 'node:fs';
 import { beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { readLastRun, writeLastRun } from '../../../../src/bulk/locks/last-run.ts';
+import { Session } from '../../../../src/client/concurrency/session.ts';
+import { CommandInvocation } from '../../../../src/commands/cli/invocation.ts';
 import { CliFixture } from '../../../support/command-line.ts';
 import { exitsWith } from '../../../support/error-reason.ts';
 import { Relay } from '../../../support/net/relay.ts';
+import { stubModule } from '../../../support/stub-module.ts';
 import { until } from '../../../support/wait.mjs';
 
 let cli: CliFixture;
@@ -43,11 +48,29 @@ describe('--once-per', () => {
     expect(await cli.failure(lock('job --once-per 1h'))).toEqual(exitsWith(125, 'invalidLastRun'));
     expect(await cli.pairs('')).toEqual({ 'job.last-run': '5' });
   });
+
+  it('reads and writes version 1 of the stored time', async () => {
+    const sample = readFileSync(new URL('../../../data/last-run-1.txt', import.meta.url), 'utf8');
+    const run = { name: 'job', periodMs: 1000, startedAtMs: Date.UTC(2027, 0, 8, 3, 4, 5, 678) };
+    await cli.put({ 'job.last-run': sample });
+    expect(await readLastRun(cli.member.client, run, {})).toBe(run.startedAtMs);
+    await writeLastRun(cli.member.client, { ...run, name: 'new' }, {});
+    expect(await cli.pairs('new')).toEqual({ 'new.last-run': sample });
+  });
+
+  it('gives up after the command timeout if the cluster is down at the start', async () => {
+    const relay = await Relay.start(cli.member.endpoints[0]!);
+    onTestFinished(() => relay.close());
+    relay.disconnect();
+    const env = { ETCDCTL_ENDPOINTS: relay.endpoint, ETCDCTL_COMMAND_TIMEOUT: '200ms' };
+    expect(await cli.failure(lock('job --once-per 1h'), { env })).toEqual(exitsWith(125, 'contextDeadlineExceeded'));
+  }, 15_000);
 });
 
 it.each([
   ['job --once-per 0s -- true', 'flagOutOfRange'],
   ['job --once-per 1h --limit 2 -- true', 'conflictingFlags'],
+  ['jobs/ --once-per 1h -- true', 'invalidLockName'],
   ['job --once-per 1h', 'commandRequired'],
   ['job --conflict-exit-code 0 -- true', 'conditionRequired'],
 ])('`lock %s` is refused', async (line, reason) => {
@@ -81,6 +104,40 @@ it.each([
   relay.disconnect();
   expect(await failure).toEqual(exitsWith(code, 'contextDeadlineExceeded'));
 });
+
+it.each(['50ms', '3s'])('a holder that leaves just as --timeout %s expires is not an outage', async (timeout) => {
+  await holdLock('job');
+  const { close } = Session.prototype;
+  const { call } = CommandInvocation.prototype;
+  let released: Promise<unknown> | undefined;
+  // The waiter closes its session when it gives up. Its next read must find the queue empty.
+  const restoreClose = stubModule(Session.prototype, {
+    close(this: Session, options) {
+      released = cli.member.client.delete('job/', { prefix: true });
+      return close.call(this, options);
+    },
+  });
+  const restoreCall = stubModule(CommandInvocation.prototype, {
+    call: async function (this: CommandInvocation, ...args: Parameters<typeof call>) {
+      await released;
+      return call.apply(this, args);
+    } as typeof call,
+  });
+  onTestFinished(() => void [restoreClose(), restoreCall()]);
+  const failure = await cli.failure(lock(`job --timeout ${timeout} --conflict-exit-code 99`));
+  expect(failure).toEqual(exitsWith(99, 'lockTimedOut'));
+});
+
+it.each(['job', 'job --once-per 1h', 'job --timeout 1h --conflict-exit-code 0'])(
+  'a signal ends the wait of `lock %s` with status 1',
+  async (flags) => {
+    await holdLock('job');
+    const waiter = cli.start(lock(flags));
+    await until('the waiter', async () => Object.keys(await cli.pairs('job/')).length === 2);
+    waiter.interrupt();
+    expect(await waiter.done).toMatchObject({ code: 1, stdout: '' });
+  },
+);
 
 it('a user who could not record the run is refused before the job, with a name that works', async () => {
   const own = await CliFixture.open({ 'bcrypt-cost': 4 });

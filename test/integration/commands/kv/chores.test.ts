@@ -22,6 +22,7 @@ it.each([
   ['put k v --if-absent --conflict-exit-code 256', 'flagOutOfRange'],
   ['txn --conflict-exit-code -1', 'flagOutOfRange'],
   ['put k 5 --add 1', 'oneArgumentRequired'],
+  ['put k --add 0x10', 'invalidValue'],
   ['put k --add 1 --ttl 5', 'conflictingFlags'],
   ['get k --count-only --min-mod-rev 2', 'conflictingFlags'],
   ['wait web --prefix', 'openPrefix'],
@@ -108,6 +109,11 @@ describe('put --add', () => {
     await cli.put({ n: '9223372036854775806\n' });
     expect(JSON.parse(await cli.ok(words('put n --add 1 -w json')))).toMatchObject({ value: '9223372036854775807' });
     expect(await cli.ok(words('put n --add -7 --jsonpath {.value}'))).toMatch(/^9223372036854775800\b/);
+  });
+
+  it('reads a number with leading zeros as decimal', async () => {
+    expect(await cli.ok(words('put n --add 010'))).toBe('10\n');
+    expect(await cli.ok(words('put n --add 08'))).toBe('18\n');
   });
 
   it.each(['', '1.5', '0x10', ' 1', '9223372036854775807', '-9223372036854775809'])(
@@ -233,4 +239,23 @@ it('after a compaction, rollback advises only flags that it has', async () => {
   await cli.member.client.compact(await cli.put({ 'app/a': '1', 'app/b': '1' }));
   const { reason, hint } = await cli.failure(words('rollback app/ --to 1'));
   expect({ reason, flags: hint?.match(/--\w+/g) }).toEqual({ reason: 'compacted', flags: ['--to', '--from'] });
+});
+
+describe('a lone # in a request of a transaction', () => {
+  it.each([
+    ['tsetcd', 'get k # note', 'k\nv\n', { k: 'v' }],
+    ['tsetcd', "get k --prefix # it's a --note", 'k\nv\n', { k: 'v' }],
+    ['tsetcd', 'del k # not --prefix', '1\n', {}],
+    ['tsetcd', 'put k "a # b" # note', 'OK\n', { k: 'a # b' }],
+    ['tsetcd', 'put k --ignore-value # note', 'OK\n', { k: 'v' }],
+    ['tsetcd', 'put k #', 'OK\n', { k: '#' }],
+    ['tsetcd', 'put k # # note', 'OK\n', { k: '#' }],
+    ['tsetcd', 'del k "#"', '0\n', { k: 'v' }],
+    ['etcdctl', 'put k # note', 'OK\n', { k: '#' }],
+    ['etcdctl', 'del k #', '0\n', { k: 'v' }],
+  ])('%s: %s', async (program, request, output, after) => {
+    await cli.put({ k: 'v', k2: 'v' });
+    expect(await cli.ok(['txn'], { program, stdin: `\n${request}\n\n\n` })).toContain(`SUCCESS\n\n${output}`);
+    expect(await cli.pairs('')).toEqual({ ...after, k2: 'v' });
+  });
 });
