@@ -1,5 +1,6 @@
 /** Finds the revision that was current at a time. Members record when revisions were written. */
 import { setTimeout as pause } from 'node:timers/promises';
+import { inferRevisionBumps } from '../api/revision-bump.ts';
 import { OperationError } from '../base/operation-error.ts';
 import { clockSkewToleranceMs, type PointInTime } from '../base/text/time.ts';
 import { type ClientOptions, parseEndpoint } from '../client/options.ts';
@@ -159,7 +160,15 @@ export async function fetchRevisionAtTime(
       "the revision at that time cannot be determined, because the members' clocks differ: correct the clocks, add the other members to --endpoints, or give a revision instead",
       { reason: 'memberClocksDiffer' },
     );
-  const candidates = sound.find((a) => a.candidates !== undefined)?.candidates?.join(' to ');
+  const bounds = sound.find((a) => a.candidates !== undefined)?.candidates;
+  const [earliest = 0, latest = 0] = bounds ?? [];
+  if (inferRevisionBumps(earliest, latest) > 0)
+    throw new OperationError(
+      'failed',
+      `the cluster was recovered around that time, which compacted its history: read revision ${earliest} from a backup, with --from=LOCATION in \`backup show\` or \`rollback\``,
+      { reason: 'revisionTimeAmbiguous' },
+    );
+  const candidates = bounds?.join(' to ');
   if (answers.some((a) => a.inDoubt))
     throw new OperationError(
       'failed',

@@ -1,5 +1,6 @@
 /** Finds the backup chain that a new backup job can resume: the most recently updated chain of this cluster. */
 import { Auth, Lease, Maintenance } from '../../api/gen/methods.ts';
+import { inferRevisionBumps } from '../../api/revision-bump.ts';
 import { Code, RpcError } from '../../api/status.ts';
 import type { Client } from '../../client/client.ts';
 import type { Disk } from '../../base/disk.ts';
@@ -160,6 +161,10 @@ export async function findResumableChain({
     const chainBases = entries.filter((e) => backupChainId(e) === chainId);
     if (goesFurther(state)) for (const one of chainBases) lostHistories.add(backupHistoryId(one));
     if (ended.has(chainId) || goesFurther(state) || state.revision < compacted) continue;
+    // After a recovery was undone, its backups are the newest. Only a new base makes a restore choose this cluster.
+    const isLaterRecovery = (e: Manifest): boolean =>
+      e.clusterId === clusterId && e.timeMs > state.timeMs && inferRevisionBumps(revision, e.revision) > 0;
+    if (entries.some(isLaterRecovery)) continue;
     // Skip a chain if a newer chain of the same history has changes that the cluster has lost. Resuming it would record
     // those revisions a second time, with different content.
     if (chainBases.some((e) => lostHistories.has(backupHistoryId(e)))) continue;

@@ -1,6 +1,10 @@
 // Tests what the backups and the offline tools conclude after a recovery or a wipe.
-import { describe, expect, it } from 'vitest';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { runCli } from '../../support/command-line.ts';
+import { launcher, program } from '../../support/member.ts';
+import { until } from '../../support/wait.mjs';
 import { Site, tsetcd } from './recovery-site.ts';
 
 const show = (site: Site) => runCli(['backup', 'show', 'app/', `--from=${site.backups}`]);
@@ -26,12 +30,55 @@ describe.runIf(process.platform === 'linux')('after a recovery', () => {
     if (hasBackup) await site.backUp();
     const original = await site.copyData();
     await site.rescue(await site.copyData());
-    if (hasBackup) await site.client.put('app/rescued', 'v');
+    await site.client.put('app/rescued', 'v');
     await site.backUp();
     await site.loseData(original);
     await site.start();
     await site.backUp();
     expect(await show(site)).toMatchObject({ code: 0, stdout: expect.stringContaining('app/4') });
+  });
+
+  it('a continuous backup takes a new base after a rescue was undone, so that a restore has the later writes', async () => {
+    const site = await startWithKeys();
+    const record = async (key: string) => {
+      const job = spawn(launcher, [
+        program,
+        `--endpoints=${site.member.url}`,
+        'backup',
+        'run',
+        '--continuous',
+        `--to=${site.backups}`,
+      ]);
+      onTestFinished(() => void job.kill('SIGKILL'));
+      let log = '';
+      job.stderr.on('data', (data) => (log += data));
+      await until('the job to follow the cluster', () => log.includes('following'), 60_000);
+      await site.client.put(key, 'v');
+      job.kill();
+      await once(job, 'exit');
+    };
+    await record('app/original');
+    const original = await site.copyData();
+    await site.rescue(await site.copyData());
+    await record('app/rescued');
+    await site.loseData(original);
+    await site.start();
+    await record('app/undone');
+    expect(await show(site)).toMatchObject({ code: 0, stdout: expect.stringContaining('app/undone') });
+  });
+
+  it('`get --at` and `rollback` name --from for a time before a rescue', async () => {
+    const site = await startWithKeys();
+    const second = Math.ceil(Date.now() / 1000) * 1000;
+    await until('a later second', () => Date.now() > second + 1000);
+    await site.rescue(await site.copyData());
+    const time = new Date(second).toISOString();
+    for (const words of [
+      ['get', 'app/1', `--at=${time}`],
+      ['rollback', 'app/', `--to=${time}`],
+      ['rollback', 'app/', '--to=3'],
+    ])
+      expect((await runCli([`--endpoints=${site.member.url}`, ...words])).stderr).toContain('--from');
   });
 
   it('a wipe is still noticed after a rescue', async () => {
@@ -40,6 +87,7 @@ describe.runIf(process.platform === 'linux')('after a recovery', () => {
     await site.backUp();
     await site.loseData();
     await site.start();
+    for (let i = 0; i < 10; i++) await site.client.put('heartbeat', '');
     await site.backUp();
     expect(await show(site)).toMatchObject({ code: 1, stderr: expect.stringContaining('started empty') });
   });
