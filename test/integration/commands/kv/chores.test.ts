@@ -238,7 +238,8 @@ describe('endpoint health', () => {
 it('after a compaction, rollback advises only flags that it has', async () => {
   await cli.member.client.compact(await cli.put({ 'app/a': '1', 'app/b': '1' }));
   const { reason, hint } = await cli.failure(words('rollback app/ --to 1'));
-  expect({ reason, flags: hint?.match(/--\w+/g) }).toEqual({ reason: 'compacted', flags: ['--to', '--from'] });
+  const flags = hint?.replace(/`history [^`]*`/, '').match(/--\w+/g);
+  expect({ reason, flags }).toEqual({ reason: 'compacted', flags: ['--to', '--from'] });
 });
 
 describe('a lone # in a request of a transaction', () => {
