@@ -2,6 +2,7 @@
 import type { KeyValue } from '../api/gen/mvccpb.ts';
 import { bytesToLatin1, hasPrefix, utf8Bytes } from '../base/bytes.ts';
 import { quote } from '../base/text/quote.ts';
+import { parseHolderLimit, permitKey } from '../client/concurrency/permit-key.ts';
 
 /** Matches the keys of the `RWMutex` and `DoubleBarrier` recipes, which end in a timestamp in nanoseconds. */
 const recipeKey = /\/(?:read|write|waiters)\/\d{19}$/;
@@ -54,8 +55,6 @@ export function hasLockLikeName(key: Uint8Array): boolean {
   return /\/[1-9a-f][0-9a-f]{11,15}$/.test(name) || recipeKey.test(name);
 }
 
-/** The end of a `Semaphore`'s key: 16 random digits, and since version 0.3.1 its limit. */
-const permitKey = /\/permit-[0-9a-f]{16}([0-9a-f]*)\/[0-9a-f]+$/;
 const readWriteKey = /\/(read|write)\/\d{19}$/;
 
 /** The name of the lock, semaphore or election that a leased key queues for; undefined for other keys. */
@@ -88,12 +87,15 @@ export function countLockHolders(queue: readonly Uint8Array[]): number | undefin
   const names = queue.map((key) => bytesToLatin1(key));
   const firstNonReader = names.findIndex((name) => readWriteKey.exec(name)?.[1] !== 'read');
   if (firstNonReader !== 0) return firstNonReader < 0 ? names.length : firstNonReader;
-  const limits = names.map((name) => permitKey.exec(name)?.[1] ?? '1');
-  const known = limits.find((digits) => digits !== '');
-  if (known === undefined) return undefined;
-  // Each client waits until fewer than its own limit are ahead of it.
-  const firstWaiter = limits.findIndex((digits, ahead) => ahead >= parseInt(digits || known, 16));
-  return firstWaiter < 0 ? names.length : firstWaiter;
+  const limits = names.map(parseHolderLimit);
+  let smallest = limits.find((limit) => limit !== undefined);
+  if (smallest === undefined) return undefined;
+  // Each client obeys the smallest limit among itself and those ahead of it.
+  for (const [ahead, limit] of limits.entries()) {
+    smallest = Math.min(smallest, limit ?? smallest);
+    if (ahead >= smallest) return ahead;
+  }
+  return names.length;
 }
 
 export const revokedHolderWarning =

@@ -1,6 +1,6 @@
 /**
  * A lock with several holders: the oldest keys of its queue. A key is named `NAME/permit-RANDOM/LEASE`, so that one
- * session can hold several permits. RANDOM is 16 hexadecimal digits, followed by the limit, which the console shows.
+ * session can hold several permits. RANDOM is 16 hexadecimal digits, followed by the limit, which later waiters obey.
  */
 import { randomBytes } from 'node:crypto';
 import { copyBytes, utf8Bytes } from '../../base/bytes.ts';
@@ -12,8 +12,8 @@ import { checkArgumentCount } from '../checks/ignored-arguments.ts';
 
 /**
  * A distributed lock that admits up to `limit` holders, in order of arrival. It has the methods of `Mutex`. Each object
- * holds one permit; objects may share a session. All users of a name should pass the same limit, since each one waits
- * until fewer than its own limit are ahead of it.
+ * holds one permit; objects may share a session. If limits differ, each waiter obeys the smallest among itself and those
+ * ahead of it. A `Mutex` of the same name counts as a limit of 1.
  *
  *   const permit = new Semaphore(session, 'reboot', 2);
  *   await permit.lock();

@@ -185,7 +185,7 @@ describe('help', () => {
         '--conflict-exit-code <N> with --try or --timeout, exit with this status if the lock is held; with 0, print no error (default: 1)',
         '--kill-after <duration> how long the command may take to stop before it is killed; at most a quarter of the TTL if the lock is lost (default: 3s)',
         '--kill-mode <MODE> which processes get the stop signal: control-group (all) or mixed (the main one; the others are killed once it has exited) (default: "control-group")',
-        '--limit <N> admit this many holders at once; all must pass the same number (default: 1)',
+        '--limit <N> admit this many holders at once, or fewer if an earlier caller has a smaller limit (default: 1)',
         '--on-lost <ACTION> what to do if the lock is lost while the command runs: stop (the default) or warn',
         '--once-per <TIME> skip the command, with status 0, if it has succeeded on any machine within this period, such as 1h',
         '--stdin pass standard input to the command',

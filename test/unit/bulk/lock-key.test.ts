@@ -47,7 +47,10 @@ it.each([
 it.each([
   [['job/a', 'job/b'], 1],
   [[permit('2'), permit('2'), permit('2')], 2],
-  [['job/a', permit('2'), permit('2')], 2],
+  [['job/a', permit('2'), permit('2')], 1],
+  [[permit('2'), permit('3'), permit('3')], 2],
+  [[permit('a'), permit('2'), permit('a')], 2],
+  [[permit('3'), permit('4'), permit('4')], 3],
   [[permit('2'), 'job/a'], 1],
   [[permit('3'), permit('3'), permit('2')], 2],
   [[permit('2'), permit(''), permit('')], 2],

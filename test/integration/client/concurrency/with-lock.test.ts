@@ -1,6 +1,6 @@
 // Tests withLock, Semaphore, and the warning about a key that blocks a lock's waiters.
 import { afterEach, beforeEach, expect, expectTypeOf, it, onTestFinished, vi } from 'vitest';
-import { isLockKey } from '../../../../src/bulk/lock-key.ts';
+import { countLockHolders, isLockKey } from '../../../../src/bulk/lock-key.ts';
 import {
   type Client,
   LeaseExpiredError,
@@ -45,7 +45,8 @@ it('withLock with ifAvailable skips the work only if the lock is full, and leave
   const attempt = (limit: number): Promise<string | undefined> =>
     withLock(client, 'l', () => 'ran', { ifAvailable: true, limit });
   expect(await withLock(client, 'l', () => attempt(1))).toBeUndefined();
-  expect(await withLock(client, 'l', () => attempt(2))).toBe('ran');
+  expect(await withLock(client, 'l', () => attempt(2))).toBeUndefined();
+  expect(await withLock(client, 'l', () => attempt(2), { limit: 2 })).toBe('ran');
   expect(await attempt(1)).toBe('ran');
   expect(await client.leases()).toEqual([]);
 });
@@ -69,6 +70,34 @@ it.each([0, 1])('a Semaphore admits exactly the next waiter when holder %i leave
   await permits[2]!.unlock();
   await locked[3];
   expect(() => new Semaphore(session, 's', 0)).toThrow(TypeError);
+});
+
+it.each([
+  { limits: [1, 2, 2, 2], before: 1, after: 2 },
+  { limits: [2, 2, 3, 3], before: 2, after: 2 },
+  { limits: [2, 16, 16, 16], before: 2, after: 3 },
+  { limits: [3, 1, 3], before: 1, after: 1 },
+])('each waiter obeys the smallest limit up to its place in $limits', async ({ limits, before, after }) => {
+  const session = await Session.create(client);
+  const locks = limits.map((limit) => (limit === 1 ? new Mutex(session, 's') : new Semaphore(session, 's', limit)));
+  const watch = vi.spyOn(client, 'watchRange');
+  const locked: Promise<void>[] = [];
+  for (const lock of locks) {
+    watch.mockClear();
+    locked.push(lock.lock());
+    await until('it to hold or wait', () => lock.revision > 0 || watch.mock.calls.length > 0);
+  }
+  const settled = Promise.allSettled(locked);
+  const countHolders = () => ({
+    actual: locks.filter(({ revision }) => revision > 0).length,
+    shown: countLockHolders(locks.map(({ key }) => key)),
+  });
+  expect(countHolders()).toEqual({ actual: before, shown: before });
+  await locks.shift()!.unlock();
+  await Promise.all(locked.slice(1, 1 + after));
+  expect(countHolders()).toEqual({ actual: after, shown: after });
+  await session.close();
+  await settled;
 });
 
 it('a candidate warns about a key without a lease that blocks it', async () => {
