@@ -96,6 +96,11 @@ export class Session {
     return 3 * this.#kept.everyMs;
   }
 
+  /** The default timeout of `close`, ms. After the TTL, the lease expires without being revoked. @internal */
+  get closeTimeoutMs(): number {
+    return Math.min(Math.round(this.ttlMs), this.client.connection.requestTimeoutMs ?? Infinity);
+  }
+
   /** The time until the lease expires unless it is renewed, ms. @internal */
   get remainingMs(): number {
     return this.#kept.remainingMs;
@@ -111,6 +116,7 @@ export class Session {
 
   /**
    * Revokes the lease, which deletes the session's keys. If the client is already closed, the lease is left to expire.
+   * It also is during an outage, when this throws after the TTL at the latest, unless `timeoutMs` is given.
    */
   async close(options: CallOptions = {}): Promise<void> {
     options = usableOptions(options, arguments, 0, 'session.close({ timeoutMs })');
@@ -130,7 +136,8 @@ export class Session {
       });
       return {};
     };
-    await recoverLostResponse(sendRepeatable(options, revoke), options, isRevoked);
+    const limited = { ...options, timeoutMs: options.timeoutMs ?? this.closeTimeoutMs };
+    await recoverLostResponse(sendRepeatable(limited, revoke), limited, isRevoked);
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -65,6 +65,8 @@ export interface CallLayer {
   forgetToken(): boolean;
   /** How long a new call or watch waits for a reachable member, in ms. Default: forever. */
   readonly reachTimeoutMs?: number | undefined;
+  /** The timeout of a unary call that has none of its own, in ms. @internal */
+  readonly requestTimeoutMs?: number | undefined;
   /** Whether the server should send large event batches in fragments. */
   readonly wantsFragments?: boolean | undefined;
   /**
@@ -140,6 +142,10 @@ export abstract class PassThroughLayer implements CallLayer {
 
   get reachTimeoutMs(): number | undefined {
     return this.below.reachTimeoutMs;
+  }
+
+  get requestTimeoutMs(): number | undefined {
+    return this.below.requestTimeoutMs;
   }
 
   get wantsFragments(): boolean | undefined {

@@ -8,6 +8,7 @@ import { responseRevision } from '../revision.ts';
 import { LeaseExpiredError, type EtcdError } from '../errors.ts';
 import { rethrowAsLeaseExpired, Session } from '../concurrency/session.ts';
 import { combineAbortSignals } from '../signals.ts';
+import { withSharedTimeout } from '../timers.ts';
 import { followKey } from '../range-follower.ts';
 import { pauseBeforeRetry, recoverLostResponse } from '../failover/outage.ts';
 
@@ -34,7 +35,7 @@ export interface KeepKeysOptions {
 }
 
 export interface KeptKeys {
-  /** Revokes the lease. A key that another process has taken over stays. */
+  /** Revokes the lease, by default within its TTL. A key that another process has taken over stays. */
   close(options?: CallOptions): Promise<void>;
 }
 
@@ -83,9 +84,11 @@ export async function keepKeys(
   const keeping = keep();
   return {
     async close(callOptions) {
+      const timeoutMs = callOptions?.timeoutMs ?? session.closeTimeoutMs;
+      const remaining = withSharedTimeout({ ...callOptions, timeoutMs });
       closed.abort();
       await keeping;
-      await session.close(callOptions);
+      await session.close(remaining());
     },
   };
 }

@@ -44,8 +44,8 @@ const knownOptions = {
 /** A registered endpoint. */
 export interface Registration {
   /**
-   * Removes the endpoint; resolves when it is removed. During an outage it throws after `reachTimeoutMs`, and the
-   * endpoint expires after its TTL, so a shutdown need not wait for it.
+   * Removes the endpoint; resolves when it is removed. During an outage it throws after the TTL at the latest, and
+   * the endpoint is left to expire, so a shutdown need not wait for it.
    */
   close(): Promise<void>;
 }

@@ -1,9 +1,11 @@
 // Tests how a Session ends: its lease is revoked if the client is connected, and expires otherwise.
-import { beforeEach, expect, it, vi } from 'vitest';
+import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { errors, RpcError } from '../../../../src/api/status.ts';
 import { Client } from '../../../../src/client/client.ts';
 import { EtcdError, LeaseExpiredError } from '../../../../src/client/errors.ts';
 import { rethrowAsLeaseExpired, Session } from '../../../../src/client/concurrency/session.ts';
+import { withNamespace } from '../../../../src/client/layers/namespace.ts';
+import { registerService } from '../../../../src/client/recipes/services.ts';
 import { ScriptedLayer } from '../scripted-layer.ts';
 
 let script: ScriptedLayer<object, object>;
@@ -23,6 +25,32 @@ it('Session.close does not revoke the lease when the client is already closed', 
   script.closed = true;
   await session.close();
   expect([session.lost.aborted, calls()]).toEqual([true, ['LeaseGrant']]);
+});
+
+it.each([
+  { requestTimeoutMs: undefined, timeoutMs: undefined, seconds: 60 },
+  { requestTimeoutMs: 600_000, timeoutMs: undefined, seconds: 60 },
+  { requestTimeoutMs: 2000, timeoutMs: undefined, seconds: 2 },
+  { requestTimeoutMs: 2000, timeoutMs: 90_000, seconds: 90 },
+])('Session.close waits $seconds s with a TTL of 60 s: %j', async ({ requestTimeoutMs, timeoutMs, seconds }) => {
+  vi.useFakeTimers({ toFake: ['performance'] });
+  onTestFinished(() => void vi.useRealTimers());
+  client = withNamespace(new Client(Object.assign(script.layer, { requestTimeoutMs })), 'app/');
+  const session = await made();
+  const revoke = vi.spyOn(client, 'revokeLease').mockResolvedValue({});
+  await session.close({ timeoutMs });
+  expect(revoke.mock.calls).toMatchObject([[7n, { timeoutMs: seconds * 1000 }]]);
+});
+
+it("a registration's close waits at most the TTL", async () => {
+  vi.useFakeTimers({ toFake: ['performance'] });
+  onTestFinished(() => void vi.useRealTimers());
+  script.answers.push({ ID: 7n, TTL: 10 }, { header: { revision: 2 } });
+  const registration = await registerService(client, 'web', 'host:80');
+  const revoke = vi.spyOn(client, 'revokeLease').mockResolvedValue({});
+  await registration.close();
+  client.close();
+  expect(revoke.mock.calls).toMatchObject([[7n, { timeoutMs: 10_000 }]]);
 });
 
 it('Session.lost is aborted after the TTL, even before timers run after a process pause', async () => {
