@@ -1,6 +1,6 @@
 // Runs the examples for queues, barriers, topics, tasks and services unmodified against an in-process member.
 import * as grpc from '@grpc/grpc-js';
-import { expect, it } from 'vitest';
+import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { announce, follow, tidy } from '../../../examples/durable-subscriber.ts';
 import { callerOf, findByName, serve } from '../../../examples/grpc-service.ts';
 import { maintain, pass } from '../../../examples/maintenance-gate.ts';
@@ -8,34 +8,60 @@ import { reports } from '../../../examples/periodic-task.ts';
 import { withTable } from '../../../examples/read-write-lock.ts';
 import { together } from '../../../examples/start-together.ts';
 import { order, work } from '../../../examples/work-queue.ts';
-import type { Client } from '../../../src/client/index.ts';
+import { type Client, errors, EtcdError, PriorityQueue, Queue, RpcError, Session } from '../../../src/client/index.ts';
 import { memberForEach } from '../../support/member-hooks.ts';
 import { until } from '../../support/wait.mjs';
 
 let client: Client;
 memberForEach((member) => (client = member.client));
 
-it('the work queue example runs urgent jobs first, and retries a failed job', async () => {
-  for (const name of ['a', 'b']) await order(client, { name });
-  await order(client, { name: 'urgent' }, true);
-  const done: string[] = [];
-  await expect(
-    work(
-      client,
-      async ({ name }) => {
-        done.push(name);
-        throw new Error('out of paper');
-      },
-      new AbortController().signal,
-    ),
-  ).rejects.toThrow('out of paper');
-  const stop = new AbortController();
-  const workers = [1, 2].map(() => work(client, async ({ name }) => void done.push(name), stop.signal));
-  await until('all jobs', () => done.length === 4);
-  stop.abort();
-  await Promise.all(workers);
-  expect(done.slice(0, 2)).toEqual(['urgent', 'urgent']);
-  expect(done.slice(2).sort()).toEqual(['a', 'b']);
+describe('the work queue example', () => {
+  beforeEach(() => {
+    const log = vi.spyOn(console, 'error').mockImplementation(() => undefined);
+    return () => log.mockRestore();
+  });
+
+  it('runs urgent jobs first, retries a failed job, and parks one that keeps failing', async () => {
+    for (const name of ['flaky', 'good']) await order(client, { name });
+    await order(client, { name: 'bad' }, true);
+    const [tried, stop] = [[] as string[], new AbortController()];
+    const handle = async ({ name }) => {
+      const isFirst = !tried.includes(name);
+      tried.push(name);
+      if (name === 'bad' || (name === 'flaky' && isFirst)) throw new Error('out of paper');
+      if (name === 'good') stop.abort();
+    };
+    await work(client, handle, stop.signal);
+    expect(tried).toEqual(['bad', 'bad', 'bad', 'flaky', 'flaky', 'good']);
+    expect((await new Queue(client, 'failed-jobs').dequeue()).json()).toEqual({ name: 'bad' });
+    for (const prefix of ['jobs/', '__jobs/taken/', 'failed-jobs/']) expect(await client.list(prefix)).toEqual([]);
+  });
+
+  it('outlasts an outage and a lost session, and does not park a job that a shutdown interrupts', async () => {
+    await order(client, { name: 'a' });
+    vi.spyOn(client, 'grantLease').mockRejectedValueOnce(
+      new EtcdError(new RpcError(errors.noLeader, { unsent: true }), ''),
+    );
+    const stop = new AbortController();
+    const handle = vi
+      .fn()
+      .mockImplementationOnce(async () => client.revokeLease((await client.leases())[0]))
+      .mockImplementationOnce(async () => {
+        stop.abort();
+        throw new Error('interrupted');
+      });
+    await work(client, handle, stop.signal);
+    expect(handle).toHaveBeenCalledTimes(2);
+    expect(await client.list('failed-jobs/')).toEqual([]);
+    await using session = await Session.create(client);
+    expect((await new PriorityQueue(client, 'jobs').take(session)).json()).toEqual({ name: 'a' });
+  });
+
+  it('throws an error that is not an outage', async () => {
+    const denied = new EtcdError(new RpcError(errors.permissionDenied), '');
+    vi.spyOn(client, 'grantLease').mockRejectedValueOnce(denied);
+    await expect(work(client, vi.fn(), new AbortController().signal)).rejects.toBe(denied);
+  });
 });
 
 it('the maintenance gate example blocks callers only during maintenance', async () => {
