@@ -126,6 +126,32 @@ describe.skipIf(!hasImages)("the chart's values", () => {
     ]);
   });
 
+  it('fail if a key of the chart is written with dots, even if it is false', async () => {
+    const values = {
+      'auth.existingSecret': 's3cret',
+      backup: { 'persistence.size': '1Gi' },
+      'config.log-level': 'debug',
+      'hooks.scaleDown': false,
+      'probes.startup': { periodSeconds: 1 },
+    };
+    const message = await renderChart(values).then(String, String);
+    expect(message.match(/(?<=^  )\S+: .*/gm)).toEqual([
+      'auth.existingSecret: only --set splits "auth.existingSecret" at its dots; nest it below "auth:"',
+      'backup.persistence.size: only --set splits "persistence.size" at its dots; nest it below "persistence:"',
+      'config.log-level: only --set splits "config.log-level" at its dots; nest it below "config:"',
+      'hooks.scaleDown: only --set splits "hooks.scaleDown" at its dots; nest it below "hooks:"',
+      'probes.startup.periodSeconds: only --set splits "probes.startup" at its dots; nest it below "probes:"',
+    ]);
+    expect(message).toContain("--set 'KEY='");
+  });
+
+  it("may have dots below a free-form value, if cleared, or if they may be a parent chart's", async () => {
+    const used = { podAnnotations: { 'example.com/team': 'shop' } };
+    const manifests = await renderChart({ ...used, 'auth.existingSecret': '', 'app.conf': 'text' });
+    expect(manifests).toEqual(await renderChart(used));
+    expect(JSON.stringify(manifests)).toContain('"example.com/team":"shop"');
+  });
+
   it("are only listed in the notes if they are unset, or may be a parent chart's", async () => {
     const values = { auth: { rbac: { create: false } }, prefix: '/app' };
     expect((await renderNotes(values)).split('ignores them:')[1].trim()).toBe('auth.rbac.create\n  prefix');
