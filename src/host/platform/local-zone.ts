@@ -3,21 +3,16 @@
  * is wrong if a file is mounted on /etc/localtime, or if `TZ` has a POSIX string.
  */
 import { readFileSync } from 'node:fs';
-import { namedZone, runtimeTimeZone, type TimeZone } from '../../base/text/time-zone.ts';
+import { runtimeTimeZone, type TimeZone } from '../../base/text/time-zone.ts';
 import { parsePosixZone, parseZoneFile } from '../../base/text/zone-rules.ts';
 
-export interface LocalZone {
-  /** Absent if the zone cannot be determined. */
-  readonly zone?: TimeZone;
-  /** Why the zone is unknown or doubtful. */
-  readonly problem?: string;
-}
+/** The zone, or why it cannot be determined. */
+export type LocalZone =
+  | { readonly zone: TimeZone; readonly problem?: undefined }
+  | { readonly zone?: undefined; readonly problem: string };
 
 const systemZoneFile = '/etc/localtime';
 const zoneDirectories = ['/usr/share/zoneinfo', '/etc/zoneinfo'];
-/** Excludes what only the runtimes accept: offsets, lower case, and abbreviations such as `JST`. */
-const zoneFileName = /^(?:[CEMW]ET|[EHM]ST|PRC|RO[CK]|(?![A-Z]{3}$)[A-Z][^/]*(?:\/[A-Z][^/]*)*)$/;
-const posixRuleStart = /^(?:[A-Za-z]{3,}|<.*>)[+-]?\d/;
 const utc: LocalZone = { zone: () => 0 };
 
 /** @param read  returns undefined if a file cannot be read */
@@ -38,17 +33,8 @@ export function findLocalZone(
   if (name === systemZoneFile || /^(Etc\/)?(UTC|UCT|GMT|Universal|Zulu)$/i.test(name)) return utc;
   const posix = parsePosixZone(name);
   if (posix !== undefined) return { zone: posix };
-  // In a container without zone files, the runtime's own data still has the zone that the user asked for.
-  const zone = zoneFileName.test(name) ? namedZone(name) : undefined;
-  if (zone !== undefined)
-    return {
-      zone,
-      problem: `the time is read in the zone TZ=${name}, but this system has no file for it, so \`date\` may show UTC`,
-    };
-  // C libraries differ on an incomplete rule, and use UTC for any other unknown value.
-  return posixRuleStart.test(name)
-    ? { problem: `TZ=${name} is neither a known time zone nor a complete POSIX rule` }
-    : { ...utc, problem: `TZ=${name} is not a known time zone, so the time is read as UTC` };
+  // `date` falls back to UTC, also for a valid name whose file is missing. The user may mean either zone.
+  return { problem: `TZ=${name} is neither a time zone that this system has nor a complete POSIX rule` };
 }
 
 function tryReadFile(path: string): Uint8Array | undefined {

@@ -53,31 +53,22 @@ describe.skipIf(process.platform !== 'linux' || !existsSync(newYork))('the local
     expect({ offsetMs: zone?.(0), problem }).toEqual({ offsetMs: 0, problem: undefined });
   });
 
-  it('is the named zone, with a warning, if its file is missing', () => {
-    const { zone, problem } = findLocalZone({ TZ: 'Asia/Tokyo' }, () => undefined);
-    expect(zone?.(0)).toBe(9 * hourMs);
-    expect(problem).toContain('may show UTC');
+  it('is unknown if the file of the named zone is missing, since date then shows UTC', () => {
+    expect(findLocalZone({ TZ: 'Asia/Tokyo' }, () => undefined)).toEqual({ problem: expect.stringContaining('Tokyo') });
   });
-
-  it.each(['JST', 'PST', 'europe/berlin', 'Asia/Beijing', 'Etc/Unknown', '/UTC', '"UTC"', 'Z', '+00:00'])(
-    'is UTC as for date, with a warning, for TZ=%s',
-    (TZ) => {
-      expect(execFileSync('date', ['+%z'], { env: { ...process.env, TZ }, encoding: 'utf8' })).toMatch(/^[+-]0000/);
-      const { zone, problem } = findLocalZone({ TZ });
-      expect(zone?.(0)).toBe(0);
-      expect(problem).toContain('read as UTC');
-    },
-  );
 
   it('applies to the flags that take a time', () => {
     vi.stubEnv('TZ', 'CET-1CEST,M3.5.0,M10.5.0/3');
     expect(parsePastTime('2020-07-01 12:00').epochMs).toBe(Date.UTC(2020, 6, 1, 10));
   });
 
-  it.each(['UTC+0800', 'CET-1CEST'])('must be given explicitly for TZ=%s', (TZ) => {
-    vi.stubEnv('TZ', TZ);
-    expect(() => parsePastTime('2020-07-01 12:00')).toThrow('add a time zone');
-    expect(parsePastTime('2020-07-01 12:00Z').epochMs).toBe(Date.UTC(2020, 6, 1, 12));
-    expect(parsePastTime('1h').agoMs).toBe(hourMs);
-  });
+  it.each(['UTC+0800', 'CET-1CEST', 'America/NewYork', 'JST', 'Etc/Unknown', '/UTC', '"UTC"', 'Z', '+00:00'])(
+    'must be given explicitly for TZ=%s',
+    (TZ) => {
+      vi.stubEnv('TZ', TZ);
+      expect(() => parsePastTime('2020-07-01 12:00')).toThrow('add a time zone');
+      expect(parsePastTime('2020-07-01 12:00Z').epochMs).toBe(Date.UTC(2020, 6, 1, 12));
+      expect(parsePastTime('1h').agoMs).toBe(hourMs);
+    },
+  );
 });
