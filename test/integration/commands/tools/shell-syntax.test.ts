@@ -85,17 +85,30 @@ it.each(['get user: user;', 'get user& user;', 'get a|b z', "get user: '|'"])('`
   expect(await shell(line)).toMatchObject({ stdout: 'user:1\n3\n', stderr: '' });
 });
 
-it.each(['put b 2', '\n# a comment\n  user add u:secret', 'etcdctl --endpoints=x get b', 'txn\r\n'])(
-  'a put without a value does not store the commands %j',
-  async (rest) => {
-    expect(await shell(`put a\n${rest}`)).toMatchObject({ code: 128, stderr: expect.stringContaining('has no value') });
-    expect(await cli.pairs('')).toEqual(initial);
-  },
-);
+it.each([
+  'put b 2',
+  '\n# a comment\n  user add u:secret',
+  'etcdctl --endpoints=x get b',
+  'txn\r\n',
+  'exit',
+  'ptu b 2',
+  '',
+])('a put without a value does not store the lines %j', async (rest) => {
+  expect(await shell(`put a\n${rest}`)).toMatchObject({ code: 128, stderr: expect.stringContaining('has no value') });
+  expect(await cli.pairs('')).toEqual(initial);
+});
 
-it.each(['two\nlines', 'user nginx;', 'version: 1'])('a put without a value stores the text %j', async (rest) => {
-  expect(await shell(`put k\n${rest}`)).toMatchObject({ code: 0, stderr: expect.stringContaining('has no value') });
-  expect(await cli.pairs('k')).toEqual({ k: `${rest}\n` });
+it('a put stores an empty value in quotes', async () => {
+  expect(await shell('put k ""\nput k2 v')).toMatchObject({ code: 0, stderr: '' });
+  expect(await cli.pairs('k')).toEqual({ k: '', k2: 'v' });
+});
+
+it('Latin-1 is refused in double quotes, and keeps its bytes in single quotes', async () => {
+  const run = (line: string) => cli.run(['shell'], { stdin: Buffer.from(line, 'latin1') });
+  expect(await run('put k "Zo\xeb"\n')).toMatchObject({ code: 3, stderr: expect.stringContaining('UTF-8') });
+  expect(await cli.pairs('k')).toEqual({});
+  expect(await run("put k 'Zo\xeb'\n")).toMatchObject({ code: 0 });
+  expect(Buffer.from((await cli.member.client.getOne('k'))!.value).toString('latin1')).toBe('Zo\xeb');
 });
 
 it.each(['export CN=x/', 'export -- ETCDCTL_X=/'])('`%s` exports a prefix', async (line) => {
