@@ -147,6 +147,11 @@ describe('authentication flags', () => {
     expect(await password(await options('--user=a:own', `--password-file=${file}`))).toBe('own');
   });
 
+  it('read UTF-16 from a password command', () => {
+    writeFileSync(join(dir, 'utf16'), '\ufeffZoë\r\n', 'utf16le');
+    expect(runPasswordCommand(`cat ${join(dir, 'utf16')}`)).toBe('Zoë');
+  });
+
   it('reject an empty password, a missing password file and a failing password command', () => {
     expect(() => readPasswordFile(at('empty', '\nx'))).toThrow(withReason('emptyPassword'));
     expect(() => readPasswordFile(at('none'))).toThrow(`open ${at('none')}: no such file or directory`);
