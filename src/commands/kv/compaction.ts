@@ -13,7 +13,7 @@ export const compactionCommand = defineCommand({
   group: 'Key-value commands',
   summary: 'Compact the history before a revision',
   longWork: { afterInterrupt: 'A compaction that has begun continues on the members, and cannot be undone.' },
-  namespace: 'cluster-wide',
+  namespace: 'whole-store',
   about: [
     'Discards key versions older than a revision, so that their space can be reused. Reads and watches at older revisions then fail, and earlier changes can no longer be undone.',
     'With --physical the command waits until the old revisions are removed from the database.',

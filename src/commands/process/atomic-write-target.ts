@@ -1,11 +1,22 @@
 /** Writes files atomically: under another name beside the final one, then renamed. */
-import { fstatSync, lstatSync, readlinkSync, realpathSync, statSync } from 'node:fs';
-import { dirname, resolve } from 'node:path';
+import { existsSync, fstatSync, lstatSync, readlinkSync, realpathSync, statSync } from 'node:fs';
+import { basename, dirname, isAbsolute, join, sep } from 'node:path';
+
+/**
+ * Resolves the directory of a path, if it exists. Unlike the system, `path.resolve` and the portable `realpathSync`
+ * remove `link/..` as text, and so reach another directory.
+ */
+export function resolveParent(name: string): string {
+  const parent = dirname(name);
+  return existsSync(parent) ? join(realpathSync.native(parent), basename(name)) : name;
+}
 
 /** Resolves links, even if the target does not exist yet. */
 function resolveSymlinks(name: string): string {
   const isLink = lstatSync(name, { throwIfNoEntry: false })?.isSymbolicLink() === true;
-  return isLink ? resolveSymlinks(resolve(dirname(name), readlinkSync(name))) : name;
+  if (!isLink) return name;
+  const target = readlinkSync(name);
+  return resolveSymlinks(resolveParent(isAbsolute(target) ? target : dirname(name) + sep + target));
 }
 
 /**
@@ -15,7 +26,7 @@ function resolveSymlinks(name: string): string {
 export function resolveAtomicWriteTarget(name: string): string | undefined {
   const stat = statSync(name, { throwIfNoEntry: false });
   if (stat === undefined) return resolveSymlinks(name);
-  if (stat.isFile()) return realpathSync(name);
+  if (stat.isFile()) return realpathSync.native(name);
   return stat.isDirectory() ? name : undefined;
 }
 

@@ -243,8 +243,10 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
     expect((await show('--at=0s')).stdout).toBe('outage\nafter\n');
   });
 
-  it('backs up all keys even with --namespace', async () => {
-    const following = await follow('--to=namespaced', '--namespace=app/');
+  it('backs up all keys even with an inherited namespace', async () => {
+    vi.stubEnv('ETCDCTL_NAMESPACE', 'app/');
+    const following = await follow('--to=namespaced').finally(() => vi.unstubAllEnvs());
+    expect(following.told).toContain('--namespace does not apply');
     await client.put('elsewhere', '1');
     expect(await following.end('SIGTERM'), following.told).toBe(0);
     const shown = await runCli(['backup', 'show', 'elsewhere', '--from=namespaced'], { cwd: temp.dir });

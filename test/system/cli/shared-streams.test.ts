@@ -301,13 +301,12 @@ it("register accepts --as '' without a warning", async () => {
 });
 
 it.runIf(process.platform === 'linux').each(['a full disk', 'a pipe without a reader'])(
-  'the warning about a negative value does not fail a command whose log is %s',
+  'the warning about an ignored namespace does not fail a command whose log is %s',
   async (log) => {
     const redirect = log === 'a full disk' ? '2>/dev/full' : '3<>log 2>log 3<&-';
     const script = `mkfifo log; exec "$@" ${redirect}`;
-    await client.put('negative/a', 'exported');
-    const job = start(['sh', '-c', script, 'sh', ...command, 'export', 'negative/', '--rev=-1'], 'pipe');
-    expect(await readText(job.stdout)).toContain('exported');
+    const job = start(['sh', '-c', script, 'sh', ...command, 'member', 'list', '--namespace=a/'], 'pipe');
+    expect(await readText(job.stdout)).toContain('started');
     expect(await job.exit).toEqual([0, null]);
   },
 );

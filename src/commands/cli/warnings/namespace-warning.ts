@@ -9,7 +9,7 @@ export function describeIgnoredNamespace(path: CommandPath, use: Omit<NamespaceU
   const declared = findTrait(path, 'namespace');
   if (typeof declared === 'function') return declared({ ...use, command });
   const ignored = `--namespace does not apply to \`${command}\``;
-  if (declared === 'cluster-wide') return `${ignored}, which covers the whole cluster`;
+  if (declared === 'cluster-wide' || declared === 'whole-store') return `${ignored}, which covers the whole cluster`;
   return use.isExplicit && declared !== 'applied' ? ignored : undefined;
 }
 

@@ -1,5 +1,5 @@
 // Tests that every command applies --namespace, refuses it, or warns that it does not apply.
-import { writeFileSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, beforeEach, expect, it } from 'vitest';
 import type { CommandSpec } from '../../../../src/commands/cli/spec.ts';
@@ -125,6 +125,18 @@ it.each([
   await running.done;
   expect(running.stderr.match(/^Warning: --namespace.*/gm)).toEqual([expect.stringContaining(advice)]);
 });
+
+it.each(['snapshot save refused.db', 'backup run --to refused', 'compaction 1'])(
+  '`%s` refuses the flag, and runs as it advises',
+  async (line) => {
+    expect(await asRoot(`${line} --namespace=shop/`).done).toMatchObject({
+      code: 128,
+      stderr: expect.stringContaining("--namespace='*'"),
+    });
+    expect(existsSync(join(dir, line.split(' ').at(-1)!))).toBe(false);
+    expect(await asRoot(`${line} --namespace=*`).done).toMatchObject({ code: 0 });
+  },
+);
 
 it.each([
   ['role grant-permission spare read  --prefix', '`role grant-permission spare read shop/ --prefix`'],

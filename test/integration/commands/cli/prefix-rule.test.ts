@@ -143,11 +143,25 @@ it('`exec` reads a name without a separator as if it had a slash', async () => {
   expect(await cli.failure(['exec', '', ...print])).toMatchObject(exitsWith(128, 'emptyPrefix'));
 });
 
-it('`get`, `del` and a mirror without --sync take a star literally', async () => {
+it('`get`, `del` and the mirror of etcdctl take a star literally', async () => {
   expect(await run('get app* --prefix')).toMatchObject({ code: 0, stdout: '' });
   expect(await run('del * --prefix')).toMatchObject({ code: 0, stdout: '0\n' });
-  const { stdout, stderr } = await run(`make-mirror --prefix app* --dry-run ${cli.member.endpoints[0]}`);
-  expect(stdout + stderr).toContain('the prefix "app*"');
+  const mirror = cli.start(split(`make-mirror --prefix app/ --dest-prefix m* ${cli.member.endpoints[0]}`), {
+    program: 'etcdctl',
+  });
+  await expect.poll(() => cli.pairs('m')).toEqual({ 'm*host': 'own' });
+  mirror.disconnect();
+  await mirror.done;
+});
+
+it.each([
+  ['--prefix=*', 'leave the flag out', ''],
+  ['--prefix=app*', 'write --prefix=app', '--prefix=app '],
+  ['--dest-prefix=m*', 'write --dest-prefix=m', '--dest-prefix=m '],
+])('a mirror without --sync refuses the star in %s', async (flag, advice, advised) => {
+  const rest = `--dry-run ${cli.member.endpoints[0]}`;
+  expect(await fail(`make-mirror ${flag} ${rest}`)).toEqual(exitsWith(128, 'conflictingFlags', advice));
+  expect(await run(`make-mirror ${advised}${rest}`)).toMatchObject({ code: 0 });
 });
 
 it('--one takes a key literally, as the refusal advises', async () => {
@@ -185,13 +199,73 @@ it('a star in --namespace stands for plain bytes, or for no namespace', async ()
   expect(await run('member list', '', { env: { ETCDCTL_NAMESPACE: '*' } })).toMatchObject({ code: 0, stderr: '' });
 });
 
+describe('a namespace without a separator', () => {
+  const lines = [
+    ...Object.values(shown).map((line) => line.replace('%', '*')),
+    'apply -f app.yaml --prune *',
+    'del % --prefix',
+    'del % --from-key',
+    'diff -f app.yaml',
+    'exec * -- true',
+    'export',
+    'find',
+    'get --prefix',
+    'make-mirror --dest-prefix copy/ --dry-run SELF',
+    'render * --template-file all.tmpl',
+    'rollback * --to=1',
+    'txn',
+    'wait * --prefix --for 0s',
+    'watch % --prefix --for 1ms',
+  ];
+
+  it.each(lines)('is refused by `%s`, which runs with both spellings that it advises', async (pattern) => {
+    const line = (namespace: string): string[] =>
+      split(`--namespace=${namespace} ${pattern.replace('SELF', cli.member.endpoints[0]!)}`);
+    const options = { cwd: dir, stdin: '\ndel "" --prefix\n\n\n', env: { PATH: process.env['PATH'] } };
+    const revision = await readRevision();
+    expect(await cli.failure(line('app'), options)).toEqual(
+      exitsWith(128, 'openPrefix', "--namespace='app*'", '--namespace=app/'),
+    );
+    expect(await readRevision()).toBe(revision);
+    for (const namespace of ['app/', 'app*']) {
+      const { code, stderr } = await cli.run(line(namespace), options);
+      expect(code, stderr).toBeLessThanOrEqual(pattern.startsWith('diff') ? 1 : 0);
+    }
+  });
+
+  it('is refused if it is inherited, with advice for the variable', async () => {
+    expect(await run('export', '', { env: { ETCDCTL_NAMESPACE: 'app' } })).toMatchObject({
+      code: 128,
+      stderr: expect.stringContaining("ETCDCTL_NAMESPACE='app*'"),
+    });
+    expect(await run('shell --namespace=app', '', { stdin: 'export\n' })).toMatchObject({ code: 128, stdout: '' });
+  });
+
+  it.each(['get /host', 'get / --prefix', 'export /', 'find /'])('still serves `%s`', async (line) => {
+    expect(await run(`${line} --namespace=app`)).toMatchObject({
+      code: 0,
+      stdout: expect.stringContaining('/host'),
+      stderr: '',
+    });
+  });
+
+  it.each([
+    ['a flag', ' --namespace=app', {}, / --namespace='app\*'/],
+    ['a variable', '', { ETCDCTL_NAMESPACE: 'app' }, /ETCDCTL_NAMESPACE='app\*' /],
+  ])('from %s gets a star in an undo of all keys', async (_, flag, env, spelling) => {
+    // A command line cannot hold this prefix, so its undo covers all keys.
+    await cli.put(Object.fromEntries(Array.from({ length: 12 }, (_, i) => [`app\x01/${i}`, ''])));
+    await cli.member.client.delete('app\x01/', { prefix: true });
+    const { stdout, stderr } = await run(`history \x01/ --prefix${flag}`, '', { env, terminal: true });
+    expect(/^.*rollback '\*'.*/m.exec(stdout + stderr)?.[0]).toMatch(spelling);
+  });
+});
+
 describe.each([
   'del % --prefix',
   'del % --prefix --dry-run',
   'del % --prefix --max-deletes=9',
   'backup show % --from backups',
-  'export --namespace %',
-  'rollback * --to=1 --namespace % --dry-run',
 ])('`%s`, which needs no separator,', (line) => {
   it('warns once of a neighbour', async () => expect(await listWarnings(line, 'app')).toEqual([warning]));
   it('is silent with the slash', async () => expect(await listWarnings(line, 'app/')).toEqual([]));

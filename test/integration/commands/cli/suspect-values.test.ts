@@ -23,11 +23,13 @@ it.each(['apply -f base.yaml --filename= --prune app/', 'backup restore --from b
   },
 );
 
-it('`export` gives the same result with --rev=-1, and one warning', async () => {
-  const { stdout } = await run('export app/');
-  const stderr = expect.stringMatching(/^Warning: --rev is negative.*\n$/);
-  expect(await run('export app/ --rev=-1')).toMatchObject({ code: 0, stdout, stderr });
-});
+it.each(['export app/ --rev', 'watch app/host --count', 'history app/host --limit', 'exec app/ --min-keys'])(
+  '`%s` refuses a negative value',
+  async (line) => {
+    const stderr = expect.stringMatching(/^Error: --[a-z-]+ is negative \(-1\): give 0 or more.*\n$/);
+    expect(await run(`${line}=-1`)).toMatchObject({ code: 128, stdout: '', stderr });
+  },
+);
 
 it('refuses a negative --ttl, instead of storing a key that never expires', async () => {
   const stderr = expect.stringMatching(/^Error: nothing was written: --ttl is negative/);
@@ -40,6 +42,8 @@ it.each([
   'get app/host --order= --user=',
   'find app/ --value= --value=db',
   'put other v --ttl=0',
+  'history app/host --limit=0',
+  'get app/host --limit=-1',
   'watch quiet --for=-5s',
 ])('`%s` succeeds without a warning', async (line) => expect(await run(line)).toMatchObject({ code: 0, stderr: '' }));
 
@@ -79,4 +83,12 @@ it('adds the release to `version` and a hint to `get -w table` only on a termina
       const { stdout, stderr } = await run(line, { terminal });
       expect((stdout + stderr).includes(addition)).toBe(terminal);
     }
+});
+
+it.each([
+  ['latin1', /^Warning: password: the password is not UTF-8/],
+  ['utf8', /^$/],
+] as const)('names the encoding of a password in %s only if it is doubtful', async (encoding, stderr) => {
+  writeFileSync(join(dir, 'password'), 'Zoë\n', encoding);
+  expect((await run('get app/host --user=u --password-file=password')).stderr).toMatch(stderr);
 });

@@ -650,7 +650,7 @@ describe('diff', () => {
     expect((await cli.run(['diff', '*', `--other-endpoints=${cli.member.endpoints.join(',')}`])).code).toBe(0);
     expect(await cli.failure(['diff', 'a'])).toEqual(exitsWith(128, 'nothingToCompare'));
     expect(await cli.fails(['diff', 'a', 'b', 'c'])).toMatchObject({ code: 128 });
-    expect(await cli.failure(['diff', '--rev=-1'])).toEqual(exitsWith(128, 'invalidRevision', '--rev'));
+    expect(await cli.failure(['diff', '--rev=-1'])).toEqual(exitsWith(128, 'flagOutOfRange', '--rev'));
     expect(await cli.fails(['diff', 'a', 'b', '-w', 'table'])).toMatchObject({ code: 4 });
   });
 

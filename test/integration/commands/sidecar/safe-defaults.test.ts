@@ -1,5 +1,5 @@
 // Tests what `exec`, `register` and `render` hand to other programs by default.
-import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, beforeEach, expect, it } from 'vitest';
 import { CliFixture } from '../../../support/command-line.ts';
@@ -57,8 +57,9 @@ it('`render --to` refuses an empty template, and keeps the file', async () => {
 
 it('`render --mode` also changes a file that is up to date', async () => {
   writeFileSync(out, '1');
-  await cli.ok(render('app/', '--mode=0600'), options);
+  expect(await cli.ok(render('app/', '--mode=0600'), options)).toBe('out is updated\n');
   expect(readMode()).toBe('600');
+  expect(await cli.ok(render('app/', '--mode=0600'), options)).toBe('out is unchanged\n');
   expect(await cli.fails(render('app/', '--mode=rw'), options)).toMatchObject({ code: 128 });
 });
 
@@ -85,4 +86,46 @@ it('`render --watch` keeps the file until the first key, and renders a prefix th
   await expect.poll(() => readFileSync(out, 'utf8')).toBe('0');
   running.interrupt();
   expect(await running.done).toMatchObject({ code: 0 });
+});
+
+it.each([
+  ['old', '--check'],
+  ['1', '--check'],
+  ['old', '--reload'],
+])('`render --mode` opens a file that holds %j only if %s succeeds', async (contents, hook) => {
+  writeFileSync(out, contents, { mode: 0o600 });
+  expect(await cli.run(render('app/', '--mode=644', `${hook}=false`), options)).toMatchObject({ code: 1 });
+  expect({ contents: readFileSync(out, 'utf8'), mode: readMode() }).toEqual({ contents, mode: '600' });
+  await cli.ok(render('app/', '--mode=644', `${hook}=true`), options);
+  expect({ contents: readFileSync(out, 'utf8'), mode: readMode() }).toEqual({ contents: '1', mode: '644' });
+});
+
+it('`render` resolves `..` after a symbolic link as the system does', async () => {
+  mkdirSync(join(dir, 'releases/1'), { recursive: true });
+  symlinkSync('releases/1', join(dir, 'current'));
+  symlinkSync('../out', join(dir, 'releases/1/link'));
+  for (const to of ['current/../out', 'current/link']) {
+    for (const result of ['updated', 'unchanged'])
+      expect(await cli.ok(render('app/', `--to=${to}`), options)).toContain(result);
+    expect(existsSync(out)).toBe(false);
+    rmSync(join(dir, 'releases/out'));
+  }
+});
+
+it.each([
+  { flags: [], log: 'keeps its old variables', starts: '1\n2\n' },
+  { flags: ['--min-keys=0'], log: 'restarting', starts: '1\n\n2\n' },
+])('`exec --restart` with $flags logs $log if its prefix becomes empty', async ({ flags, log, starts }) => {
+  await cli.put({ 'emptied/a': '1' });
+  writeFileSync(out, '');
+  const program = ['sh', '-c', 'echo "$A" >>out; exec sleep 200'];
+  const running = cli.start(['exec', 'emptied/', '--restart', '--settle=0s', ...flags, '--', ...program], options);
+  await expect.poll(() => readFileSync(out, 'utf8')).toBe('1\n');
+  await cli.member.client.delete('emptied/a');
+  await expect.poll(() => running.stderr).toContain(log);
+  await expect.poll(() => readFileSync(out, 'utf8')).toBe(starts.slice(0, -2));
+  await cli.put({ 'emptied/a': '2' });
+  await expect.poll(() => readFileSync(out, 'utf8')).toBe(starts);
+  running.interrupt();
+  await running.done;
 });
