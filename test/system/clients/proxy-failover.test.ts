@@ -95,7 +95,7 @@ it('grpc-proxy refuses a negative --stream-outage-limit', async () => {
     '--stream-outage-limit=-1s',
   ];
   expect(await run(program, words)).toMatchObject({
-    code: 1,
+    code: 128,
     stderr: expect.stringContaining('--stream-outage-limit'),
   });
 });
