@@ -97,8 +97,10 @@ async function addRival({ admin, name }: Cell, suffix = 'abc'): Promise<Verify> 
 const waiter = (wait: (cell: Cell) => Promise<unknown>, mayFail: Row['mayFail'] = {}, rivals = 1): Row => ({
   mayFail,
   async start(cell) {
-    const release = await addRival(cell);
-    for (let i = 1; i < rivals; i++) await addRival(cell, `abc${i}`);
+    // A plain key would be an exclusive holder, so several rivals hold permits.
+    const suffix = (i: number): string => (rivals === 1 ? 'abc' : `permit-${'0'.repeat(16)}${rivals}/abc${i}`);
+    const release = await addRival(cell, suffix(0));
+    for (let i = 1; i < rivals; i++) await addRival(cell, suffix(i));
     const verify = resolvesAfter(wait(cell), release);
     await untilKeys(cell, rivals + 1);
     return verify;
