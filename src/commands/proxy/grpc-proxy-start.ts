@@ -86,10 +86,6 @@ export function checkGrpcProxyFlags(flags: ParsedFlags<GrpcProxyFlags>): void {
     );
   if (min === 'TLSv1.3' && flags.strings('listen-cipher-suites').length > 0)
     throw new ProxyStartError('cipher suites cannot be configured when only TLS1.3 is enabled');
-  if (flags.duration('stream-outage-limit') < 0)
-    throw new ProxyStartError(
-      '--stream-outage-limit must not be negative: give a duration such as 15s, or 0 for no limit',
-    );
   if (!(balancerPolicies as readonly string[]).includes(flags.string('balance')))
     throw new ProxyStartError(
       `invalid balance ${JSON.stringify(flags.string('balance'))} (must be one of: ${balancerPolicies.join(', ')})`,
