@@ -6,9 +6,8 @@ import { invalidInputError } from './formats/input-text.ts';
 import type { KeyValueFile } from './formats/key-value-file.ts';
 import type { FileKeyValue, PositionedKeyValue } from './formats/records.ts';
 import { readReportingAll, type InputErrors } from './formats/input-errors.ts';
-import { isSparedForLease, type LeasedKeyOptions } from './leased-key.ts';
-import { isLockKey, type LockNote, skipsLockKey } from './lock-key.ts';
-import { isSkippedMirrorKey } from './mirror-keys.ts';
+import { endsInWord } from './prefix-checks.ts';
+import { findSkipReason, type SkipOptions } from './skipped-keys.ts';
 import { type KeyConflict, planWrite, type ReversibleChange } from './planned-change.ts';
 import type { BatchedKeyReader } from './txn-splitter.ts';
 
@@ -19,16 +18,12 @@ const lookupBatchBytes = 768 * 1024;
 /** Maximum number of keys of an unsorted file that are remembered to find duplicates; well below the limit of a Set. */
 const rememberedKeys = 10_000_000;
 
-export interface ImportOptions extends LeasedKeyOptions {
+export interface ImportOptions extends SkipOptions {
   /** Converts a key of the file to its name in the cluster. @throws OperationError */
   readonly rename: (key: Uint8Array) => Uint8Array;
-  /** The prefix of all keys in the cluster, if it is known. */
-  readonly prefix: Uint8Array | undefined;
   readonly overwrite: boolean;
   /** For keys that have a lease in the file. With `new`, the writer must replace that lease. */
   readonly leases: 'new' | 'none' | 'skip';
-  /** Never overwrites a key that may be an election's, even with `includeLeased`. */
-  readonly sparesElections?: boolean;
 }
 
 /** What happens to one entry of the file. Its key is that in the cluster. */
@@ -39,7 +34,7 @@ export type ImportStep = { readonly entry: FileKeyValue } & (
 );
 
 export interface ImportListeners {
-  readonly onNote: (note: LockNote) => void;
+  readonly onNote: (note: 'mirror' | 'lock' | 'maybeLock', key?: Uint8Array) => void;
   /** Called with the number of bytes that were read. */
   readonly onProgress?: (bytes: number) => void;
 }
@@ -57,7 +52,6 @@ export async function* planImport(
     for (const inFile of batch) {
       const entry = { ...inFile, key: options.rename(inFile.key) };
       if (options.leases === 'skip' && entry.lease !== 0n) steps.push({ entry, action: 'skipLease' });
-      else if (isSkippedMirrorKey(entry.key, options.prefix)) steps.push({ entry, action: 'skipMirrorKey' });
       else wanted.push(entry);
     }
     const found = await reader.find(wanted.map(({ key }) => key));
@@ -72,16 +66,16 @@ function decideImport(
   onNote: ImportListeners['onNote'],
 ): ImportStep {
   const { key, value } = entry;
-  const { overwrite, leases, sparesElections = false } = options;
+  const { overwrite, leases } = options;
   // If the existing key has a lease but the file's does not, an equal value is not enough: it would eventually expire.
   const expires = overwrite && now?.lease !== 0n && entry.lease === 0n;
   if (now !== undefined && equalBytes(now.value, value) && !expires) return { entry, action: 'unchanged' };
-  if (sparesElections && now !== undefined && isLockKey(now)) {
-    onNote('lock');
-    return { entry, action: 'skipLock' };
+  const reason = findSkipReason({ key, stored: [now], inFile: entry }, { ...options, onMaybeLock: onNote });
+  if (reason === 'mirror' || reason === 'lock') {
+    onNote(reason, key);
+    return { entry, action: reason === 'lock' ? 'skipLock' : 'skipMirrorKey' };
   }
-  const [exists, leased] = [now !== undefined && !overwrite, isSparedForLease(now, options)];
-  if (!leased && skipsLockKey([entry, now], onNote)) return { entry, action: 'skipLock' };
+  const [exists, leased] = [now !== undefined && !overwrite, reason === 'leased'];
   if (exists || leased) return { entry, action: 'conflict', conflict: { sign: '!', key, exists, leased } };
   const change = planWrite(key, now, { value, lease: leases === 'new' ? entry.lease : 0n });
   return { entry, action: now === undefined ? 'create' : 'change', change };
@@ -107,11 +101,16 @@ async function* readImportBatches(
   if (batch.length > 0) yield batch;
 }
 
-/** @throws OperationError if the key does not have the exported prefix */
+/** @throws OperationError if the key does not have the exported prefix, or would lose its name */
 export function replaceKeyPrefix(key: Uint8Array, { from, to }: Record<'from' | 'to', Uint8Array>): Uint8Array {
   if (!hasPrefix(key, from))
     throw invalidInputError(
       `key ${quoteIfUnprintable(key)} does not begin with the exported prefix`,
+      'keyOutsidePrefix',
+    );
+  if (key.length === from.length && endsInWord(from) && !endsInWord(to))
+    throw invalidInputError(
+      `key ${quoteIfUnprintable(key)} was exported by its whole name, so it would be left without one; to rename a single key, use \`apply --one --to KEY\``,
       'keyOutsidePrefix',
     );
   return Buffer.concat([to, key.subarray(from.length)]);

@@ -25,7 +25,7 @@ export class ListLeftovers {
   }
 
   /**
-   * Returns a warning for each list with leftovers. Lists that the user may not read as a range are skipped.
+   * Returns a message for each list with leftovers. Lists that the user may not read as a range are skipped.
    * @param isHandled  whether another part of the plan writes or deletes a key
    */
   async check(caller: RpcCaller, isHandled: (key: Uint8Array) => boolean = () => false): Promise<string[]> {
@@ -51,7 +51,7 @@ export class ListLeftovers {
         );
         if (first !== undefined)
           warnings.push(
-            `${quoteIfUnprintable(first.key)} is no longer in its list, but stays${second === undefined ? '' : ', as do further keys of that list'}; \`apply --prune\` deletes leftover items`,
+            `${quoteIfUnprintable(first.key)} is no longer in its list, but would stay${second === undefined ? '' : ', as would further keys of that list'}; \`apply --prune\` deletes leftover items`,
           );
       }
     });

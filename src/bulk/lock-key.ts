@@ -25,7 +25,7 @@ const registrationStart = utf8Bytes('{"Op":0,"Addr":');
 
 /** Bulk changes skip a `lock`. They treat a `maybeLock` as an ordinary key, with a warning. */
 export type LockNote = 'lock' | 'maybeLock';
-type LeasedPair = Pick<KeyValue, 'key' | 'lease' | 'value'>;
+export type LeasedPair = Pick<KeyValue, 'key' | 'lease' | 'value'>;
 
 /**
  * Tells a lock's key, whose value is empty, from other keys that are named after their lease. A candidate in an
@@ -38,14 +38,10 @@ export function classifyLockKey({ key, lease, value }: LeasedPair): LockNote | u
   return value.length === 0 && BigInt.asUintN(64, lease) >= distinctiveLeaseMin ? 'lock' : 'maybeLock';
 }
 
-/**
- * Whether a bulk change must skip a key. Reports the reason, or a doubt.
- * @param touched  the pair that would be copied, and the one that would be overwritten or deleted
- */
-export function skipsLockKey(touched: readonly (LeasedPair | undefined)[], report: (note: LockNote) => void): boolean {
-  const notes = touched.map((kv) => kv && classifyLockKey(kv));
-  const note = notes.includes('lock') ? 'lock' : notes.find((one) => one !== undefined);
-  if (note !== undefined) report(note);
+/** Whether a pair must be left out of a file or a mirror, since it is a lock's. Reports the reason, or a doubt. */
+export function skipsLockKey(kv: LeasedPair, report: (note: LockNote, key: Uint8Array) => void): boolean {
+  const note = classifyLockKey(kv);
+  if (note !== undefined) report(note, kv.key);
   return note === 'lock';
 }
 

@@ -1,6 +1,6 @@
 /** Finds the files that `apply` reads in a directory, and those that it skips. */
 import { createReadStream, readdirSync, statSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { join, relative, resolve, sep } from 'node:path';
 import { asBuffer } from '../../base/bytes.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
@@ -19,6 +19,10 @@ const explicitOnlyExtensions = /^\.env\.|\.(csv|tsv|properties|jsonc|json5)$/i;
 
 export const visibleNames = /^[^.]/;
 
+/** Like `join`, but keeps `..`, which after a symbolic link leads elsewhere than the text suggests. */
+export const joinPath = (directory: string, name: string): string =>
+  directory.split(/[/\\]/).includes('..') ? directory.replace(/[/\\]*$/, sep) + name : join(directory, name);
+
 /** The input files for a path: the file itself, or the files in a directory, sorted by name. */
 export function listInputFiles(name: string, wanted = fileExtensions, depth = 0): string[] {
   if (name === '-') return [name];
@@ -30,7 +34,7 @@ export function listInputFiles(name: string, wanted = fileExtensions, depth = 0)
     return entries.flatMap((entry) => {
       // Hidden files belong to editors and version control, except `.env` files.
       if (entry.name.startsWith('.') && (wanted === visibleNames || !/^\.env(\.|$)/.test(entry.name))) return [];
-      const path = join(name, entry.name);
+      const path = joinPath(name, entry.name);
       const stats = statSync(path);
       if (stats.isDirectory()) return listInputFiles(path, wanted, depth + 1);
       // Reading a stray named pipe would wait for ever.
@@ -55,10 +59,44 @@ export function listSkippedFiles(given: readonly string[]): string[] {
 }
 
 /**
+ * The key-value files below a directory that are skipped for a dot name. Leaves out what cannot be listed, `.git`, and
+ * the `..data` of a mounted ConfigMap.
+ */
+export function listHiddenFiles(name: string, isHidden = false, depth = 0): string[] {
+  try {
+    const stats = statSync(name);
+    if (!stats.isDirectory())
+      return isHidden && stats.isFile() && (fileExtensions.test(name) || explicitOnlyExtensions.test(name))
+        ? [name]
+        : [];
+    return (depth > depthMax ? [] : readdirSync(name))
+      .filter((entry) => entry !== '.git' && !entry.startsWith('..'))
+      .flatMap((entry) => listHiddenFiles(joinPath(name, entry), isHidden || entry.startsWith('.'), depth + 1));
+  } catch {
+    return [];
+  }
+}
+
+/**
+ * Splits the files of a directory into layers by the numbers that begin their names. Without such numbers, or if they
+ * sort differently as text, as 2 and 10 do, all files are one layer.
+ * @param names  sorted
+ * @throws OperationError if a base file would override its variant
+ */
+export function splitIntoLayers(directory: string, names: readonly string[]): string[][] {
+  checkLayerOrder(names);
+  const readRank = (name: string): string =>
+    (/^\d+(?:[._-]\d+)*/.exec(relative(directory, name))?.[0] ?? '').replace(/\d+/g, (n) => n.padStart(20, '0'));
+  const layers = Map.groupBy(names, readRank);
+  const ranks = [...layers.keys()];
+  return ranks.every((rank, i) => rank > (ranks[i - 1] ?? '')) ? [...layers.values()] : [[...names]];
+}
+
+/**
  * The files of a directory are layered by name, in which `app-prod.yml` and `app.Production.json` precede their base.
  * @throws OperationError if a base file would override its variant
  */
-export function checkLayerOrder(names: readonly string[]): void {
+function checkLayerOrder(names: readonly string[]): void {
   for (const [i, base] of names.entries()) {
     const stem = base.replace(fileExtensions, '');
     const variant = names[i - 1];

@@ -79,9 +79,10 @@ function plainValue(text: string, dialect: EnvDialect, where: string): string {
   );
 }
 
-/** A shell reads `export A=1 B=2` as two variables, and dotenv as one. @throws OperationError */
+/** A shell reads `export A=1 B=2` as two variables, and `;` as the end of a command; dotenv does neither. @throws OperationError */
 function checkSingleExport(line: string, where: string): void {
-  if (/^\s*export\s/.test(line) && /[ \t][A-Za-z_]\w*=/.test(line.slice(line.indexOf('='))))
+  const shellSyntax = /^\s*export\s/.test(line) ? /[ \t][A-Za-z_]\w*=|;(?:\s|$|export\s)/ : /;\s*export\s/;
+  if (shellSyntax.test(line.slice(line.indexOf('='))))
     throw invalidInputError(
       `${where}: this value is ambiguous between .env parsers: write one variable per line, or put the value in single quotes`,
       'ambiguousValue',

@@ -1,5 +1,5 @@
 /** Turns a stream of changes into the lines of a prefix's history, in constant memory. */
-import { bytesToLatin1, copyBytes } from '../../base/bytes.ts';
+import { bytesToLatin1, compareBytes, copyBytes } from '../../base/bytes.ts';
 import type { RevisionTimeAndUser } from '../../client/revision-metadata.ts';
 import type { KeyChange } from '../key-history.ts';
 import { hasLockLikeName, isLockKey } from '../lock-key.ts';
@@ -19,13 +19,15 @@ export interface RevisionSummary {
   /** What all keys have in common, up to a slash. */
   prefix: Uint8Array;
   firstDeletedKey?: Uint8Array;
+  /** The lowest and the highest of the changed and deleted keys. */
+  replaced?: { lowest: Uint8Array; highest: Uint8Array };
 }
 
 /** Counts all changes of a revision, also those that are not shown. */
 export interface RevisionCounts {
   puts: number;
   deletions: number;
-  /** Set if a put has a lease, so that an undo must include leased keys. */
+  /** Set if a written or replaced version is known to have a lease, so that an undo must include leased keys. */
   hasLeases?: true;
 }
 
@@ -65,6 +67,11 @@ export class RevisionSummarizer {
     if (listed.length <= listedChangesMax) listed.push(change);
     summary[deleted ? 'deleted' : kv.version === 1 ? 'created' : 'changed']++;
     if (deleted && summary.deleted === 1) summary.firstDeletedKey = copyBytes(kv.key);
+    if (deleted || kv.version > 1) {
+      const replaced = (summary.replaced ??= { lowest: copyBytes(kv.key), highest: copyBytes(kv.key) });
+      if (compareBytes(kv.key, replaced.lowest) < 0) replaced.lowest = copyBytes(kv.key);
+      if (compareBytes(kv.key, replaced.highest) > 0) replaced.highest = copyBytes(kv.key);
+    }
     if (listed.length > 1) summary.prefix = findCommonPrefix(summary.prefix, kv.key);
   }
 

@@ -27,5 +27,9 @@ export function diffValueLines(before: string | undefined, after: string | undef
 }
 
 function prefixLines(sign: string, text: string | undefined): string[] {
-  return (text?.replace(/\n$/, '').split('\n') ?? []).map((line) => `${sign} ${escapeTextForTerminal(line)}`.trimEnd());
+  // Quotes make a trailing space visible, which may be the only difference.
+  const show = (line: string): string => (sign !== ' ' && /[ \t]$/.test(line) ? JSON.stringify(line) : line);
+  return (text?.replace(/\n$/, '').split('\n') ?? []).map((line) =>
+    `${sign} ${escapeTextForTerminal(show(line))}`.trimEnd(),
+  );
 }

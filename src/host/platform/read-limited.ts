@@ -1,9 +1,16 @@
 /** Reads files that are used whole, so that a wrong name or an endless pipe cannot fill the memory. */
-import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
+import { closeSync, fstatSync, openSync, readSync, statSync } from 'node:fs';
 
 /** Far above any certificate, key, template, schema or configuration file. Their parsers may accept less. */
 const settingsBytesMax = 32 * 1024 * 1024;
 const chunkBytes = 64 * 1024;
+
+/** Whether a path stands for another program's output, as `/dev/stdin` and a shell's `<(…)` do. */
+export function isPipeName(path: string): boolean {
+  if (/^\/(?:dev\/stdin$|(?:dev|proc\/self)\/fd\/)/.test(path)) return true;
+  const stats = statSync(path, { throwIfNoEntry: false });
+  return stats !== undefined && (stats.isFIFO() || stats.isSocket());
+}
 
 /** Like `readFileSync`. @throws its errors, or one with the code `ERR_FS_FILE_TOO_LARGE` for more than `bytesMax` */
 export function readLimitedFile(path: string, bytesMax: number = settingsBytesMax): Buffer {

@@ -57,7 +57,7 @@ export async function fillStore(client, dir, size) {
   for (const [name, text] of Object.entries(files)) writeFileSync(join(dir, name), text);
   mkdirSync(join(dir, 'layers'));
   for (let i = 0; i < size / 50; i++)
-    writeFileSync(join(dir, `layers/${i}.yaml`), `log: {level: l${i}}\napp${i}: {on: yes}\n`);
+    writeFileSync(join(dir, `layers/${String(i).padStart(5, '0')}.yaml`), `log: {level: l${i}}\napp${i}: {on: yes}\n`);
   return { size, revision, lease: sharedLease.toString(16), csv: files['orders.csv'] };
 }
 

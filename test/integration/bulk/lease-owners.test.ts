@@ -48,14 +48,22 @@ describe('copy and rename', () => {
     expect(await renew()).toBe(0);
   });
 
-  it.each(['copy', 'rename'])(
-    '%s --include-leased keeps the lease, which its owner then cannot renew',
-    async (name) => {
-      expect(await run(`${name} shop/ saved/ --include-leased`)).toMatchObject({ code: 0 });
-      expect(await leaseOf('saved/a/1')).toBe(lease);
-      expect(await renew()).not.toBe(0);
-    },
-  );
+  it('copy --include-leased grants a new lease', async () => {
+    expect(await run('copy shop/ saved/ --include-leased')).toMatchObject({ code: 0 });
+    expect(await leaseOf('saved/a/1')).not.toBeOneOf([undefined, 0n, lease]);
+    expect(await renew()).toBe(0);
+  });
+
+  it('rename --include-leased keeps the lease, unless its owner could then not renew it', async () => {
+    expect(await run('rename shop/ saved/ --include-leased')).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('"shop" could no longer renew'),
+    });
+    expect(await root.list('saved/')).toEqual([]);
+    expect(await run('rename shop/a/ shop/b/ --include-leased')).toMatchObject({ code: 0 });
+    expect(await leaseOf('shop/b/1')).toBe(lease);
+    expect(await renew()).toBe(0);
+  });
 });
 
 describe('the console', () => {
@@ -82,14 +90,15 @@ describe('the console', () => {
     expect(JSON.parse(await post('save', params))).toMatchObject({ saved: true });
   });
 
-  it.each(['copy', 'move'])('%s shares the lease only if leased keys are included', async (what) => {
+  it.each(['copy', 'move'])('%s leaves the lease to its owner, even if leased keys are included', async (what) => {
     const batch = { what, from: 'shop/', to: 'saved/', one: false, overwrite: false };
     const { revision, ...plan } = JSON.parse(await post('plan', batch));
     const leased = ['shop/a/1', 'shop/a/2'];
     expect(plan).toMatchObject(what === 'copy' ? { leasedKeys: leased } : { leasedConflicts: 2, inTheWay: leased });
     await post('carryOut', { batch, revision });
     expect(await renew()).toBe(0);
-    await post('carryOut', { batch: { ...batch, includeLeased: true }, revision });
-    expect(await leaseOf('saved/a/1')).toBe(lease);
+    const answer = await post('carryOut', { batch: { ...batch, includeLeased: true }, revision });
+    expect(answer).toContain(what === 'copy' ? '"done":3' : 'could no longer renew');
+    expect(await renew()).toBe(0);
   });
 });

@@ -200,7 +200,11 @@ describe.each<{ what: string; content: string; name?: string; stored?: Record<st
     content: '{"key":"YXBwL2hvc3Q=","value":"ZGIxLnByb2Q="}',
     text: /look like base64/,
   },
-  { what: "skips a mirror's key", content: '{"tsetcd-mirror/promoted":"1"}', text: /state of a mirror|^\[{},null]$/ },
+  {
+    what: "skips a mirror's key",
+    content: '{"tsetcd-mirror/promoted":"1"}',
+    text: /state of a mirror|"mirror":1/,
+  },
 ])('an import $what', ({ content, name, stored, text }) => {
   const flags = name === undefined ? '' : ' --flatten';
   const routes = {

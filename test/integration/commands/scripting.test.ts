@@ -47,16 +47,18 @@ describe('bulk changes', () => {
     },
   );
 
-  it.each(["apply -f - --prune '*'", "del '' --prefix", "del '' --from-key --namespace app/", "rollback '*' --to 1"])(
-    '`%s` prints a command that undoes it',
-    async (line) => {
-      const { code, stderr } = await runCli(words(`${line} --endpoints ${cli.member.endpoints[0]}`), input);
-      expect({ code, left: await cli.pairs('app/a') }).toEqual({ code: 0, left: {} });
-      const undo = /^ {2}tsetcd (rollback .* --endpoints=.*)/m.exec(stderr)![1]!;
-      await runCli(words(undo));
-      expect(await cli.pairs('')).toEqual(initial);
-    },
-  );
+  it.each([
+    "apply -f - --prune '*' --max-deletes 9",
+    "del '' --prefix",
+    "del '' --from-key --namespace app/",
+    "rollback '*' --to 1",
+  ])('`%s` prints a command that undoes it', async (line) => {
+    const { code, stderr } = await runCli(words(`${line} --endpoints ${cli.member.endpoints[0]}`), input);
+    expect({ code, left: await cli.pairs('app/a') }).toEqual({ code: 0, left: {} });
+    const undo = /^ {2}tsetcd (rollback .* --endpoints=.*)/m.exec(stderr)![1]!;
+    await runCli(words(undo));
+    expect(await cli.pairs('')).toEqual(initial);
+  });
 
   const manyKeys = (length: number): { stdin: string } => ({
     stdin: Array.from({ length }, (_, i) => `app/${i}=v\n`).join(''),
@@ -64,7 +66,7 @@ describe('bulk changes', () => {
 
   it.each([110, 4093])('apply --atomic writes %i keys and prunes in one revision', async (count) => {
     const { stdout: output, ...rest } = await cli.run(
-      words('apply -f - --prune app/ --atomic -w json'),
+      words('apply -f - --prune app/ --max-deletes 3 --atomic -w json'),
       manyKeys(count),
     );
     expect(rest).toMatchObject({ code: 0, stderr: keepsNoKey });
@@ -124,11 +126,11 @@ describe('bulk changes', () => {
     expect(await cli.ok(words('apply -f . --format dotenv --prune app/'), files)).toBe('deleted 1\n');
   });
 
-  it.each(['|', '>-'])('--prune warns of a key that is indented into a %s block', async (style) => {
+  it.each(['|', '>-'])('--prune refuses to delete a key that is indented into a %s block', async (style) => {
     const { stderr } = await cli.run(words('apply -f - --prune app/'), {
       stdin: `app/a: ${style}\n  text\n  app/b: 2\n`,
     });
-    expect(stderr).toMatch(/^Warning: standard input:1: --prune deletes app\/b, .*\n$/);
+    expect(stderr).toMatch(/^Error: nothing was written: --prune would delete app\/b, .*standard input:1/);
   });
 
   it('--prune ignores skipped files that are empty or are unrelated tables', async () => {

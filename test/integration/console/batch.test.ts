@@ -112,7 +112,7 @@ it('a batch delete reports each skipped key once', async () => {
 describe('a batch copy or move', () => {
   const folders = { from: 'a/', to: 'b/', one: false, overwrite: false } as const;
 
-  it('copies keys to the new prefix with their leases', async () => {
+  it('copies keys to the new prefix with new leases, and undoes that', async () => {
     const { ID } = await consoleClient.member.client.grantLease(60);
     await put({ 'a/x': '1', 'a/y/z': '2' });
     await consoleClient.member.client.put('a/leased', '3', { lease: ID });
@@ -120,7 +120,8 @@ describe('a batch copy or move', () => {
     const { revision } = await plan(batch);
     expect(await carryOut(batch, revision)).toMatchObject({ done: 3, lost: 0 });
     expect(await all()).toMatchObject({ 'a/x': '1', 'b/x': '1', 'b/y/z': '2', 'b/leased': '3' });
-    expect((await consoleClient.member.client.getOne('b/leased'))?.lease).toBe(ID);
+    expect((await consoleClient.member.client.getOne('b/leased'))?.lease).not.toBeOneOf([0n, ID]);
+    expect(await carryOut(batch, revision, true)).toMatchObject({ done: 3, lost: 0 });
   });
 
   it('reports conflicts, and does not overwrite a key changed since the plan', async () => {
@@ -161,7 +162,9 @@ describe('a batch copy or move', () => {
     expect(await all()).toEqual(before);
     if (what === 'move') expect((await client.getOne('a/1'))?.lease).toBe(ID);
     const again = await plan(batch);
-    await carryOut({ ...batch, from: 'a/1', to: 'b/1', one: true }, again.revision);
+    // Another copy of the leased key would have a lease of its own.
+    const name = what === 'move' ? 1 : 2;
+    await carryOut({ ...batch, from: `a/${name}`, to: `b/${name}`, one: true }, again.revision);
     expect(await carryOut(batch, again.revision)).toMatchObject({ lost: 0, end: true });
     expect(await all()).toEqual(what === 'move' ? after : { ...before, ...after });
     await put({ 'b/3': 'theirs' });

@@ -13,6 +13,7 @@ import { prefixRange } from '../../kv/key-range.ts';
 import { formatUndoCommand, laterDeletionsNote } from '../../kv/undo-command.ts';
 import { findRpcErrorCause } from '../../../bulk/txn-splitter.ts';
 import { WatchCanceledError } from '../../../client/errors.ts';
+import { replacedLeasedKey } from './leased-undo.ts';
 
 /** `app` probably means `app/`, and not also `apple`. */
 export const guessPrefix = (name: Uint8Array): Uint8Array => (endsInWord(name) ? appendSlash(name) : name);
@@ -53,6 +54,7 @@ export async function adviseIfPrefix(inv: CommandInvocation, name: Uint8Array): 
   revisions.endRevision();
   const run = deletions.largest;
   if (run?.to !== lastRevision) return isPrefix ? advisePrefixHistory(inv, prefix) : undefined;
-  const rollback = formatUndoCommand(inv, { kind: 'deletedKeys', prefix, revision: run.from });
+  const hasLeases = run.from < run.to && (await replacedLeasedKey(inv, range, run));
+  const rollback = formatUndoCommand(inv, { kind: 'deletedKeys', prefix, revision: run.from, hasLeases });
   return `${advisePrefixHistory(inv, prefix)}. To restore the last ${pluralizeCount(run.keys, 'deleted key')}, ${laterDeletionsNote}: \`${rollback}\``;
 }

@@ -4,7 +4,7 @@ import { formatPrefix } from '../../../base/text/prefix.ts';
 import { argumentToBytes, bytesToArgument, quote, quoteIfUnprintable } from '../../../base/text/quote.ts';
 import { quoteShellWord } from '../../../base/text/shell-word.ts';
 import { DeletionOperations, type LargestDeletion } from '../../../bulk/history/deletion-operations.ts';
-import type { HistoryEntry } from '../../../bulk/history/entries.ts';
+import type { DeletionRun, HistoryEntry } from '../../../bulk/history/entries.ts';
 import { withBackupFlags } from '../../backup/backup-flags.ts';
 import type { CommandInvocation } from '../../cli/invocation.ts';
 import { formatIsoTime } from '../../kv/revision-info.ts';
@@ -13,6 +13,8 @@ import type { PrintOptions } from '../../printers/print-options.ts';
 import type { Printer } from '../../printers/printer.ts';
 import { writeStderr, writeStdout } from '../../process/output.ts';
 import type { HistoryFlags } from './flags.ts';
+import { replacedLeasedKey } from './leased-undo.ts';
+import { prefixRange } from '../../kv/key-range.ts';
 import { asChange, formatLeaseSuffix, valueText } from './format.ts';
 import { formatUndoCommand, laterDeletionsNote, type UndoneChange } from '../../kv/undo-command.ts';
 
@@ -24,7 +26,7 @@ export interface EntryPrinter {
   /** Whether large revisions are to be summarized. */
   readonly summarizes: boolean;
   print(entries: readonly HistoryEntry[]): void;
-  end(): void;
+  end(): Promise<void> | void;
 }
 
 /** @throws CommandError if the format cannot show changes */
@@ -85,11 +87,11 @@ class TextPrinter implements EntryPrinter {
     writeStdout(rows.map((row) => `${row.map((cell, i) => cell.padEnd(widths[i] ?? 0)).join('  ')}\n`).join(''));
   }
 
-  end(): void {
+  async end(): Promise<void> {
     if (process.stderr.isTTY !== true) return;
     if (this.#widths === undefined) writeStderr('no changes found\n');
     const largest = this.#deletions.finish();
-    if (largest !== undefined) this.#printLargest(largest);
+    if (largest !== undefined) await this.#printLargest(largest);
     if (this.#printedUndos.has('deletedKeys'))
       writeStderr(`hint: an undo recreates the deleted keys, ${laterDeletionsNote}; --dry-run lists them\n`);
     if (this.#printedUndos.has('writes'))
@@ -98,15 +100,17 @@ class TextPrinter implements EntryPrinter {
       );
   }
 
-  #printLargest({ operation: { from, to, keys, prefix, isMove, hasLeases }, run }: LargestDeletion): void {
+  async #printLargest({ operation, run }: LargestDeletion): Promise<void> {
+    const { from, to, keys, prefix, isMove } = operation;
     // If one operation deleted most of the keys, the rest are probably another client's, so only its undo is a command.
     const isLoop = run.keys >= 2 * keys;
     if (isLoop)
       writeStderr(
         `hint: ${run.keys} keys were deleted at about the same time (${formatRevisions(run.from, run.to)}), by one client or several. ` +
-          `To restore them all:\n  ${this.#formatUndo('deletedKeys', run.prefix, run.from)}\n`,
+          `To restore them all:\n  ${this.#formatUndo('deletedKeys', run.prefix, run.from, await this.#deletedLeasedKey(run))}\n`,
       );
     const kind = keys === 1 ? 'deletedKey' : isMove && !this.#inv.flags.given('from') ? 'writes' : 'deletedKeys';
+    const hasLeases = (kind === 'writes' && operation.hasLeases === true) || (await this.#deletedLeasedKey(operation));
     const count = isLoop ? `only ${keys} of those keys` : pluralizeCount(keys, 'key');
     writeStderr(
       `hint: to undo the largest deletion shown (${count}, ${formatRevisions(from, to)}):\n  ${this.#formatUndo(kind, prefix, from, hasLeases)}\n`,
@@ -114,8 +118,14 @@ class TextPrinter implements EntryPrinter {
     if (isLoop || run.keys === keys) return;
     writeStderr(
       `hint: that leaves out ${pluralizeCount(run.keys - keys, 'key')} that another client may have deleted at about the same time. ` +
-        `To restore all, use the prefix ${quote(formatPrefix(bytesToArgument(this.#limitPrefix(run.prefix))))} and --to=${run.from - 1}\n`,
+        `To restore all, use the prefix ${quote(formatPrefix(bytesToArgument(this.#limitPrefix(run.prefix))))} and --to=${run.from - 1}${(await this.#deletedLeasedKey(run)) ? ' --include-leased' : ''}\n`,
     );
+  }
+
+  /** The leased keys of a single deletion return without `--include-leased`. */
+  async #deletedLeasedKey(run: DeletionRun): Promise<boolean> {
+    if (this.#inv.flags.given('from') || (run.from === run.to && !run.isMove)) return false;
+    return replacedLeasedKey(this.#inv, prefixRange(this.#limitPrefix(run.prefix)), run);
   }
 
   #describe({ kv, deleted, summary, counts: all }: HistoryEntry): [change: string, details: string] {
@@ -135,7 +145,7 @@ class TextPrinter implements EntryPrinter {
     const undo =
       writes + summary.deleted === 0
         ? ''
-        : `\n  undo: ${this.#formatUndo(writes > 0 ? 'writes' : 'deletedKeys', summary.prefix, kv.modRevision, all?.hasLeases)}`;
+        : `\n  undo: ${this.#formatUndo(writes > 0 ? 'writes' : 'deletedKeys', summary.prefix, kv.modRevision, writes > 0 && all?.hasLeases)}`;
     return [summary.deleted === 0 ? 'put' : kinds.length === 1 ? 'delete' : 'txn', `${counts}${where}${undo}`];
   }
 
@@ -146,7 +156,8 @@ class TextPrinter implements EntryPrinter {
       kind,
       prefix,
       revision,
-      hasLeases,
+      // A backup cannot show which of the deleted keys have a lease that is still alive.
+      hasLeases: hasLeases === true || (kind !== 'writes' && this.#inv.flags.given('from')),
       backupFlags: repeatBackupFlags(this.#inv),
     });
   }

@@ -1,6 +1,6 @@
 /** `history PREFIX --prefix`, from the cluster or from backups. */
 import { KV } from '../../../api/gen/methods.ts';
-import { hasPrefix } from '../../../base/bytes.ts';
+import { hasPrefix, keyAfter } from '../../../base/bytes.ts';
 import { pluralizeCount } from '../../../base/text/plural.ts';
 import type { HistoryEntry } from '../../../bulk/history/entries.ts';
 import { EntryBuffer } from '../../../bulk/history/entry-buffer.ts';
@@ -12,6 +12,7 @@ import { prefixRange } from '../../kv/key-range.ts';
 import { RevisionInfoFetcher } from '../../kv/revision-info.ts';
 import { writeStderr } from '../../process/output.ts';
 import type { HistoryFlags } from './flags.ts';
+import { replacedLeasedKey } from './leased-undo.ts';
 import { createEntryPrinter, type EntryPrinter } from './prefix-printer.ts';
 import { findHistoryStart, isSince, parseSince } from './start.ts';
 
@@ -38,7 +39,7 @@ export async function printPrefixHistory(inv: CommandInvocation<HistoryFlags>, p
   });
   const history = { inv, prefix, printer, buffer };
   await (flags.given('from') ? printFromBackups(history) : printFromCluster(history));
-  printer.end();
+  await printer.end();
 }
 
 async function printFromBackups({ inv, prefix, printer, buffer }: PrefixHistory): Promise<void> {
@@ -83,6 +84,12 @@ async function printFromCluster({ inv, prefix, printer, buffer }: PrefixHistory)
   const print = async (entries: readonly HistoryEntry[]): Promise<void> => {
     const keys = new Map(entries.map(({ kv }) => [kv.modRevision, kv.key]));
     const known = await times.lookUp((revision) => keys.get(revision) ?? range.key, [...keys.keys()]);
+    for (const { kv, summary, counts } of entries) {
+      // The undo of a mere deletion returns leased keys anyway.
+      if (summary?.replaced === undefined || counts === undefined || summary.created + summary.changed === 0) continue;
+      const replaced = { key: summary.replaced.lowest, rangeEnd: keyAfter(summary.replaced.highest) };
+      if (await replacedLeasedKey(inv, replaced, { from: kv.modRevision, to: kv.modRevision })) counts.hasLeases = true;
+    }
     // From here on the output shows the progress, perhaps in a pager.
     showsProgress = false;
     meter.end();

@@ -391,9 +391,9 @@ describe('apply', () => {
     expect(stderr).toContain('This will create 1, delete 21:\n  + p/kept\n  - p/0000\n');
     expect(stderr).toMatch(/ {2}- p\/0018\n {2}… and 2 more\nContinue\? \[y\/N\] $/);
     expect(Object.keys(await cli.pairs('p/'))).toHaveLength(21);
-    expect((await cli.run(['apply', '-f', folder, '--prune=p/', '--yes'], { terminal: true })).stdout).toBe(
-      'created 1, deleted 21\n',
-    );
+    expect(
+      (await cli.run(['apply', '-f', folder, '--prune=p/', '--max-deletes=21', '--yes'], { terminal: true })).stdout,
+    ).toBe('created 1, deleted 21\n');
   });
 });
 
@@ -424,7 +424,7 @@ async function withUser(rights: Readonly<Record<string, readonly string[]>>, wor
 }
 
 describe('copy and rename', () => {
-  it('copy keeps the source keys, preserves leases and skips identical destination keys', async () => {
+  it('copy keeps the source keys, grants new leases and skips identical destination keys', async () => {
     const { client } = cli.member;
     const { ID } = await client.grantLease(600);
     await client.put('a/1', 'x', { lease: ID });
@@ -432,7 +432,7 @@ describe('copy and rename', () => {
     expect(await cli.ok(['copy', 'a/', 'b/', '--include-leased', '--dry-run'])).toBe('would create 1\n  + b/1\n');
     expect(await cli.ok(['copy', 'a/', 'b/', '--include-leased'])).toBe('created 1\n');
     expect(await cli.pairs('')).toEqual({ 'a/1': 'x', 'a/2': 'y', 'b/1': 'x', 'b/2': 'y', 'b/3': 'z' });
-    expect((await client.get('b/1')).kvs[0]?.lease).toBe(ID);
+    expect((await client.get('b/1')).kvs[0]?.lease).not.toBeOneOf([undefined, 0n, ID]);
   });
 
   it('replace a different destination value only with --overwrite', async () => {
@@ -478,9 +478,6 @@ describe('copy and rename', () => {
     await cli.put({ 'a/2': '2', 'a/3': '3' });
     const skipped = exitsWith(1, 'leaseShared', 1);
     await withUser({ read: [''], readwrite: ['a/', 'b/'] }, async () => {
-      const copied = await cli.run([jsonErrors, 'copy', 'a/', 'b/', '--include-leased', '--user=u:u']);
-      expect(copied).toMatchObject({ code: 1, stdout: 'created 2\n' });
-      expect(parseFailure(copied)).toEqual(skipped);
       const moved = await cli.run([jsonErrors, 'rename', 'a/', 'b/', '--include-leased', '--user=u:u']);
       expect(moved).toMatchObject({ code: 1, stdout: 'moved 2\n' });
       expect(parseFailure(moved)).toEqual(skipped);
@@ -527,9 +524,9 @@ describe('rollback and undelete', () => {
     const { header } = await client.put('l/gone', '1', { lease: ended });
     await client.delete('l/mine');
     await client.revokeLease(ended);
-    expect(await cli.run(['rollback', 'l/', `--to=${header.revision}`])).toMatchObject({
+    expect(await cli.run(['rollback', 'l/', `--to=${header.revision}`, '--include-leased'])).toMatchObject({
       stdout: 'created 1\n',
-      stderr: '1 key skipped, because their lease has expired\n',
+      stderr: '1 key skipped, because their lease has expired\n  l/gone\n',
     });
     expect((await client.list('l/')).map(({ key, lease }) => [String(key), lease])).toEqual([['l/mine', alive]]);
     await client.delete('l/mine');
@@ -548,7 +545,7 @@ describe('rollback and undelete', () => {
     await withUser({ readwrite: ['l/'] }, async () => {
       expect(await cli.run(['rollback', 'l/', `--to=${then}`, '--user=u:u'])).toMatchObject({
         stdout: 'created 1\n',
-        stderr: '1 key skipped, because their lease is shared with keys that you may not read\n',
+        stderr: '1 key skipped, because their lease is shared with keys that you may not read\n  l/a\n',
       });
       expect((await cli.run(['undelete', 'l/a', '--user=u:u'])).stderr).toContain('no longer expires');
     });

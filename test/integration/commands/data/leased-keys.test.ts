@@ -43,7 +43,9 @@ describe.each([
 
   it('includes it with --include-leased', async () => {
     expect(await run(`${line} --include-leased`, stdin)).toMatchObject({ code: 0, stderr: '' });
-    expect((await read(key))?.lease).toBe(line.startsWith('copy') ? lease : undefined);
+    const written = await read(key);
+    expect(written !== undefined).toBe(line.startsWith('copy'));
+    expect(written?.lease).not.toBeOneOf([0n, lease]);
   });
 });
 
@@ -87,7 +89,32 @@ it('`diff -f` marks only the leased keys that a prune would delete', async () =>
   });
 });
 
+it('`diff -f` marks a leased key with an equal value, which `apply` refuses', async () => {
+  expect(await run('diff db/ -f -', 'db/config: bad\ndb/leader: p1')).toMatchObject({
+    code: 1,
+    stdout: expect.stringMatching(/^~ leader\n.*has a lease\n$/),
+  });
+});
+
+it('copies share one new lease with the remaining time, and a second run changes nothing', async () => {
+  await cli.member.client.put('db/member', 'up', { lease });
+  await cli.ok(split('copy db/ new/ --include-leased'));
+  const copied = (await read('new/leader'))!.lease;
+  expect(await read('new/member')).toMatchObject({ lease: copied });
+  expect(await cli.ok(['lease', 'timetolive', copied.toString(16)])).toMatch(/TTL\((5\d\d|600)s\)/);
+  expect(await cli.ok(split('copy db/ new/ --include-leased'))).toBe('nothing to do\n');
+});
+
 describe('a rollback', () => {
+  it('with --skip-existing returns the leased keys of that deletion, but none that was released later', async () => {
+    const { header } = await cli.member.client.put('db/members/a', 'up', { lease });
+    await run('del db/members/ --prefix');
+    await run('del db/leader');
+    expect((await run(`rollback db/ --to ${header.revision} --skip-existing`)).stderr).toContain('  db/leader\n');
+    expect(await read('db/members/a')).toMatchObject({ lease });
+    expect(await read('db/leader')).toBeUndefined();
+  });
+
   it('leaves a leader key with its new holder', async () => {
     const [revision, successor] = [await readRevision(), await grant()];
     await cli.member.client.delete('db/leader');
@@ -96,12 +123,16 @@ describe('a rollback', () => {
     expect(await read('db/leader')).toMatchObject({ lease: successor });
   });
 
-  it.each(['del db/leader', 'put db/leader mistake'])(
-    'returns a registration with its lease after `%s`',
+  it.each(['del db/leader', 'put db/leader mistake', 'put db/leader p1'])(
+    'returns a key to its lease after `%s` only with --include-leased',
     async (line) => {
       const revision = await readRevision();
       await run(line);
-      await cli.ok(['rollback', 'db/', `--to=${revision}`]);
+      expect(await run(`rollback db/ --to=${revision}`)).toMatchObject({
+        stdout: 'nothing to do\n',
+        stderr: expect.stringContaining('  db/leader\n'),
+      });
+      await cli.ok(['rollback', 'db/', `--to=${revision}`, '--include-leased']);
       expect(await read('db/leader')).toMatchObject({ lease, value: Buffer.from('p1') });
     },
   );
@@ -109,7 +140,7 @@ describe('a rollback', () => {
   it("never returns or removes a lock's key", async () => {
     const key = `db/lock/${lease.toString(16)}`;
     const { header } = await cli.member.client.put(key, '', { lease });
-    await run('rollback db/ --to START --include-leased');
+    expect((await run('rollback db/ --to START --include-leased')).stderr).toContain(`  ${key}\n`);
     expect(await read(key)).toBeDefined();
     await cli.member.client.delete(key);
     const flags = [`--to=${header.revision}`, '--include-leased'];
@@ -129,7 +160,7 @@ describe('a printed undo', () => {
   it('has --include-leased if the command wrote a leased key', async () => {
     const revision = await readRevision();
     await run('put db/leader detached');
-    await runUndo((await run(`rollback * --to ${revision}`)).stderr);
+    await runUndo((await run(`rollback * --to ${revision} --include-leased`)).stderr);
     expect(await read('db/leader')).toMatchObject({ lease: 0n });
   });
 
@@ -138,6 +169,33 @@ describe('a printed undo', () => {
     await cli.member.client.put('db/member', 'up', { lease });
     expect(await runUndo(stderr)).not.toContain('--include-leased');
     expect(await cli.pairs('db/')).toEqual({ 'db/config': 'bad', 'db/leader': 'p1', 'db/member': 'up' });
+  });
+
+  it('of a prune restores the leased keys that it deleted', async () => {
+    await runUndo((await run('apply -f - --prune * --include-leased', 'db/config: good')).stderr);
+    expect(await read('db/leader')).toMatchObject({ lease });
+  });
+
+  it.each([
+    ['history team/ --prefix --from-rev=FROM', true],
+    ['history team/ --prefix --from-rev=FROM', false],
+    ['undelete team/', true],
+  ])('of `%s` includes leased keys only if a loop of deletions had some (%s)', async (line, isLeased) => {
+    for (const key of ['team/a', 'team/b']) await cli.member.client.put(key, 'up', isLeased ? { lease } : {});
+    const revision = await readRevision();
+    for (const key of ['team/a', 'team/b']) await cli.member.client.delete(key);
+    const { stderr } = await run(line.replace('FROM', String(revision + 1)), '', true);
+    expect((await runUndo(stderr.replaceAll('`', '\n'))).includes('--include-leased')).toBe(isLeased);
+    expect(await cli.pairs('team/')).toEqual({ 'team/a': 'up', 'team/b': 'up' });
+  });
+
+  it('of `history` returns overwritten keys to their lease', async () => {
+    const keys = Array.from({ length: 12 }, (_, i) => `team/${i}`);
+    for (const key of keys) await cli.member.client.put(key, 'up', { lease });
+    const revision = await readRevision();
+    await run('apply -f - --include-leased', keys.map((key) => `${key}: x`).join('\n'));
+    await runUndo((await run(`history team/ --prefix --from-rev=${revision + 1}`, '', true)).stdout);
+    expect(await read('team/11')).toMatchObject({ lease });
   });
 
   it.each([0, -1])('of `history` takes back a rename of leased keys (line %i)', async (index) => {

@@ -36,18 +36,11 @@ it.each([
 
 it.each([
   [
-    'does not override',
-    '--profile=prod',
-    [`maxSize: 5${onProfile('prod')}max-size: 9`],
-    { 's/maxSize': '5', 's/max-size': '9' },
-  ],
-  [
     'add it to --profile',
     '--profile=prod --layer',
     ['spring.profiles.group.prod: db', `a: 1${onProfile('db')}a: 2`],
     { 's/a': '1' },
   ],
-  ['Helm removes the key', '--layer', ['a: 5', 'a: null'], { 's/a': '' }],
   ['no later layer', '--layer', ['spring.profiles.active: local', 'a: 1'], { 's/spring.profiles.active': 'local' }],
   [
     'cloud platform',
@@ -58,6 +51,14 @@ it.each([
 ])('apply warns "%s" with %s', async (warning, flags, texts, stored) => {
   expect(await load(`apply ${flags}`, texts)).toMatchObject({ code: 0, stderr: expect.stringContaining(warning) });
   expect(await cli.pairs('')).toMatchObject(stored);
+});
+
+it.each([
+  ['does not override', '--profile=prod', [`maxSize: 5${onProfile('prod')}max-size: 9`]],
+  ['Helm removes the key', '--layer', ['a: 5', 'a: null']],
+])('apply fails with "%s" under %s', async (error, flags, texts) => {
+  expect(await load(`apply ${flags}`, texts)).toMatchObject({ code: 3, stderr: expect.stringContaining(error) });
+  expect(await cli.pairs('')).toEqual({});
 });
 
 it.each([

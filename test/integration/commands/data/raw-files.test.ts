@@ -1,6 +1,6 @@
 // Tests `--format raw` and `--one` in `apply`, `diff` and `export`.
-import { execFileSync } from 'node:child_process';
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { execFile, execFileSync } from 'node:child_process';
+import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { CliFixture } from '../../../support/command-line.ts';
@@ -27,6 +27,7 @@ beforeAll(async () => {
     'base/page[0]': 'a',
     'base/page[1]': 'b',
     'over/page[1]': 'c',
+    'a,b': 'comma\n',
     binary,
   };
   for (const [name, content] of Object.entries(files)) {
@@ -42,6 +43,42 @@ describe('--format raw', () => {
     expect(await run('apply -f site/ --format raw --to s/ --prune s/')).toMatchObject({ code: 0, stderr: '' });
     expect(await cli.pairs('')).toEqual({ 's/a.properties': 'x old: 1\r\n', 's/deep/empty': '' });
     expect(await run('diff -f site --format raw --to s/')).toMatchObject({ code: 0, stdout: '' });
+  });
+
+  it.each(['s/.env', 's/.env.d/a'])('prunes the key of a removed dot file, but not %s', async (key) => {
+    const line = 'apply -f site --format raw --to s/ --prune s/';
+    await cli.put({ 's/deep/empty': '', 's/.removed': '1' });
+    expect(await run(line)).toMatchObject({ code: 0, stdout: 'created 1, deleted 1\n' });
+    await cli.put({ [key]: '1' });
+    expect(await cli.failure(line.split(' '), { cwd: dir })).toMatchObject(exitsWith(128, 'pruneOfSkippedFile'));
+  });
+
+  it.each(['apply --format raw --one --to k -f', 'put k --file'])(
+    '`%s` refuses an empty pipe, but not an empty file',
+    async (line) => {
+      const pipe = join(dir, line.slice(0, 3));
+      execFileSync('mkfifo', [pipe]);
+      const runWith = (text: string) => {
+        execFile('sh', ['-c', 'printf %s "$1" >"$0"', pipe, text]);
+        return run(`${line} ${pipe}`);
+      };
+      expect(await runWith('secret')).toMatchObject({ code: 0 });
+      expect(await runWith('')).toMatchObject({ code: 3, stderr: expect.stringContaining('is empty') });
+      expect(await cli.pairs('')).toEqual({ k: 'secret' });
+      expect(await run(`${line} site/deep/empty`)).toMatchObject({ code: 0 });
+      expect(await cli.pairs('')).toEqual({ k: '' });
+    },
+  );
+
+  it('reads a name with a comma, and shows a trailing space', async () => {
+    await cli.put({ 's/a,b': 'comma \n' });
+    expect((await run('diff -f a,b --format raw --to s/')).stdout).toBe('~ a,b\n    - "comma "\n    + comma\n');
+  });
+
+  it('follows `..` after a symbolic link', async () => {
+    symlinkSync(join(dir, 'site/deep'), join(dir, 'current'));
+    expect(await run('apply -f current/../deep --format raw --to s/')).toMatchObject({ code: 0 });
+    expect(await cli.pairs('')).toEqual({ 's/empty': '' });
   });
 
   it('lets a layer override only the files with the same path', async () => {
@@ -87,6 +124,7 @@ it.each([
   ['apply -f binary --format raw --one --to k --prune k/', 128, 'conflictingFlags'],
   ['apply -f binary --format raw --flatten', 128, 'conflictingFlags'],
   ['apply -f binary --format raw --to k', 128, 'openPrefix'],
+  ['apply -f /dev/stdin --format raw --to k/', 128, 'unnamedRawInput'],
   ['apply -f - --format raw --to k/', 128, 'unnamedRawInput'],
   ['apply -f - --format raw --one --to k', 3, 'emptyFile'],
   ['apply -f hidden --format raw --to k/', 3, 'noInputFiles'],
@@ -107,6 +145,12 @@ describe('--one', () => {
     expect(await run('apply -f - --one --to b*', stdout)).toMatchObject({ code: 0, stderr: '' });
     expect(await cli.pairs('b')).toEqual({ 'b*': '1' });
     expect(await run('diff a* b* --one')).toMatchObject({ code: 0, stdout: '' });
+  });
+
+  it('is advised by an import that would leave an exported key without its name', async () => {
+    await cli.put({ 'prod/config': '1' });
+    const { stdout } = await run('export prod/config --one');
+    expect(await run('import --to new/', stdout)).toMatchObject({ code: 3, stderr: expect.stringContaining('--one') });
   });
 
   it('changes a key with a lease only with --include-leased', async () => {

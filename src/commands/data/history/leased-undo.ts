@@ -1,0 +1,27 @@
+/** Finds out whether an undo needs `--include-leased`. The history does not show the lease of a replaced version. */
+import { isLockKey } from '../../../bulk/lock-key.ts';
+import { BatchedKeyReader, findEtcdErrorName } from '../../../bulk/txn-splitter.ts';
+import type { KeyRange } from '../../../client/pages.ts';
+import type { CommandInvocation } from '../../cli/invocation.ts';
+import { readRangeInParts } from '../../kv/range-parts.ts';
+
+/** Whether the revisions `[from, to]` deleted or overwrote a key of the range that had a lease, and is no lock's. */
+export async function replacedLeasedKey(
+  inv: CommandInvocation,
+  range: KeyRange,
+  { from, to }: Record<'from' | 'to', number>,
+): Promise<boolean> {
+  const reader = { client: await inv.client(), timeoutMs: inv.commandTimeoutMs };
+  try {
+    for await (const { kvs } of readRangeInParts(reader, { ...range, revision: from - 1 })) {
+      const leased = kvs.filter((kv) => kv.lease !== 0n && !isLockKey(kv));
+      if (leased.length === 0) continue;
+      const later = await new BatchedKeyReader(inv, to).find(leased.map(({ key }) => key));
+      if (leased.some(({ modRevision }, i) => later[i]?.modRevision !== modRevision)) return true;
+    }
+  } catch (error) {
+    // The undo then fails too, and says why.
+    if (findEtcdErrorName(error) !== 'compacted') throw error;
+  }
+  return false;
+}
