@@ -202,7 +202,7 @@ it('a star in --namespace stands for plain bytes, or for no namespace', async ()
 describe('a namespace without a separator', () => {
   const lines = [
     ...Object.values(shown).map((line) => line.replace('%', '*')),
-    'apply -f app.yaml --prune *',
+    'apply -f app.yaml --prune * --max-deletes 9',
     'del % --prefix',
     'del % --from-key',
     'diff -f app.yaml',
