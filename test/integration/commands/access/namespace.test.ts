@@ -188,3 +188,8 @@ it('a command without keys warns of the flag, but not of an inherited namespace'
   });
   expect(await asRoot('member list', { ETCDCTL_NAMESPACE: 'shop/' }).done).toMatchObject({ code: 0, stderr: '' });
 });
+
+it('`find --name` may name a prefix in a namespace without a separator', async () => {
+  expect(await asRoot('find --name /conf* --namespace=/myapp').done).toMatchObject({ code: 0 });
+  expect(await asRoot('find --name *conf --namespace=/myapp').done).toMatchObject({ code: 128 });
+});

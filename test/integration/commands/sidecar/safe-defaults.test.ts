@@ -129,3 +129,12 @@ it.each([
   running.interrupt();
   await running.done;
 });
+
+it.each(['--check=false', '--reload=false'])(
+  '`render --mode` closes a file to others although %s fails',
+  async (hook) => {
+    writeFileSync(out, 'old', { mode: 0o644 });
+    await cli.fails(render('app/', '--mode=600', hook), options);
+    expect({ mode: readMode(), text: readFileSync(out, 'utf8') }).toEqual({ mode: '600', text: 'old' });
+  },
+);
