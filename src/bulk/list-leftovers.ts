@@ -4,6 +4,8 @@ import { bytesToLatin1, latin1ToBytes } from '../base/bytes.ts';
 import { quoteIfUnprintable } from '../base/text/quote.ts';
 import { findListName } from './formats/layers.ts';
 import type { FileKeyValue } from './formats/records.ts';
+import { addLeases } from './key-leases.ts';
+import { findSkipReason } from './skipped-keys.ts';
 import { findEtcdErrorName, type RpcCaller, TxnSplitter } from './txn-splitter.ts';
 
 const warningsMax = 20;
@@ -46,8 +48,11 @@ export class ListLeftovers {
       });
       for (const [i, [prefix, keys]] of lists.entries()) {
         const isLeftOver = (name: string): boolean => !keys.has(name) && /^\d+(\/|$)/.test(name.slice(prefix.length));
-        const [first, second] = (found?.responses[i]?.responseRange?.kvs ?? []).filter(
-          ({ key }) => isLeftOver(bytesToLatin1(key)) && !isHandled(key),
+        const kvs = found?.responses[i]?.responseRange?.kvs ?? [];
+        const left = await addLeases(caller, kvs, ({ key }) => isLeftOver(bytesToLatin1(key)) && !isHandled(key));
+        // A prune would not delete these either.
+        const [first, second] = left.filter(
+          (kv) => findSkipReason({ key: kv.key, stored: [kv] }, { prefix: undefined }) === undefined,
         );
         if (first !== undefined)
           warnings.push(

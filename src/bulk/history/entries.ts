@@ -12,6 +12,9 @@ const deletionGapMsMax = 5000;
 const writtenKeysMax = 10_000;
 const slash = 0x2f;
 
+/** As many as a transaction has operations by default. */
+const replacedKeysMax = 128;
+
 export interface RevisionSummary {
   created: number;
   changed: number;
@@ -19,8 +22,8 @@ export interface RevisionSummary {
   /** What all keys have in common, up to a slash. */
   prefix: Uint8Array;
   firstDeletedKey?: Uint8Array;
-  /** The lowest and the highest of the changed and deleted keys. */
-  replaced?: { lowest: Uint8Array; highest: Uint8Array };
+  /** The lowest and the highest of the changed and deleted keys, and all of them unless they exceed `replacedKeysMax`. */
+  replaced?: { lowest: Uint8Array; highest: Uint8Array; keys: Uint8Array[] | undefined };
 }
 
 /** Counts all changes of a revision, also those that are not shown. */
@@ -68,7 +71,9 @@ export class RevisionSummarizer {
     summary[deleted ? 'deleted' : kv.version === 1 ? 'created' : 'changed']++;
     if (deleted && summary.deleted === 1) summary.firstDeletedKey = copyBytes(kv.key);
     if (deleted || kv.version > 1) {
-      const replaced = (summary.replaced ??= { lowest: copyBytes(kv.key), highest: copyBytes(kv.key) });
+      const replaced = (summary.replaced ??= { lowest: copyBytes(kv.key), highest: copyBytes(kv.key), keys: [] });
+      if (replaced.keys !== undefined && replaced.keys.push(copyBytes(kv.key)) > replacedKeysMax)
+        replaced.keys = undefined;
       if (compareBytes(kv.key, replaced.lowest) < 0) replaced.lowest = copyBytes(kv.key);
       if (compareBytes(kv.key, replaced.highest) > 0) replaced.highest = copyBytes(kv.key);
     }

@@ -5,15 +5,22 @@ import type { KeyRange } from '../../../client/pages.ts';
 import type { CommandInvocation } from '../../cli/invocation.ts';
 import { readRangeInParts } from '../../kv/range-parts.ts';
 
-/** Whether the revisions `[from, to]` deleted or overwrote a key of the range that had a lease, and is no lock's. */
+/**
+ * Whether the revisions `[from, to]` deleted or overwrote a key of the range that had a lease, and is no lock's.
+ * @param range  with `keys`, only those are read
+ */
 export async function replacedLeasedKey(
   inv: CommandInvocation,
-  range: KeyRange,
+  { keys, ...range }: KeyRange & { readonly keys?: readonly Uint8Array[] | undefined },
   { from, to }: Record<'from' | 'to', number>,
 ): Promise<boolean> {
   const reader = { client: await inv.client(), timeoutMs: inv.commandTimeoutMs };
   try {
-    for await (const { kvs } of readRangeInParts(reader, { ...range, revision: from - 1 })) {
+    const parts =
+      keys === undefined
+        ? readRangeInParts(reader, { ...range, revision: from - 1 })
+        : [{ kvs: (await new BatchedKeyReader(inv, from - 1).find(keys)).filter((kv) => kv !== undefined) }];
+    for await (const { kvs } of parts) {
       const leased = kvs.filter((kv) => kv.lease !== 0n && !isLockKey(kv));
       if (leased.length === 0) continue;
       const later = await new BatchedKeyReader(inv, to).find(leased.map(({ key }) => key));

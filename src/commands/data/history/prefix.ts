@@ -87,7 +87,11 @@ async function printFromCluster({ inv, prefix, printer, buffer }: PrefixHistory)
     for (const { kv, summary, counts } of entries) {
       // The undo of a mere deletion returns leased keys anyway.
       if (summary?.replaced === undefined || counts === undefined || summary.created + summary.changed === 0) continue;
-      const replaced = { key: summary.replaced.lowest, rangeEnd: keyAfter(summary.replaced.highest) };
+      const replaced = {
+        key: summary.replaced.lowest,
+        rangeEnd: keyAfter(summary.replaced.highest),
+        keys: summary.replaced.keys,
+      };
       if (await replacedLeasedKey(inv, replaced, { from: kv.modRevision, to: kv.modRevision })) counts.hasLeases = true;
     }
     // From here on the output shows the progress, perhaps in a pager.

@@ -211,3 +211,10 @@ describe('a printed undo', () => {
 it('--share-lease names its replacement', async () => {
   expect((await run('copy db/ new/ --share-lease')).stderr).toContain('use --include-leased');
 });
+
+it('a leased key is no leftover of a list, but a permanent one is', async () => {
+  await cli.member.client.put('w/workers/1', 'worker', { lease });
+  expect(await run('apply -f - --flatten --to w/', 'workers:\n')).toMatchObject({ code: 0 });
+  await cli.put({ 'w/workers/1': 'item' });
+  expect(await run('apply -f - --flatten --to w/', 'workers:\n')).toMatchObject({ code: 128 });
+});
