@@ -125,7 +125,7 @@ it('a worker continues after its grant for format 1 is revoked', async () => {
   expect((await queue.take(session)).text).toBe('two');
 });
 
-it('a user with only the grants for format 1 is told the new prefix, and loses no item', async () => {
+it('the error for a user with only the grants for format 1 names the new prefix, and no item is lost', async () => {
   const client = await connectWorker(['app/jobs/', '__app/jobs/'], { 'app/jobs/17': 'job' });
   await expect(new Queue(client, 'app/jobs').take(await Session.create(client))).rejects.toThrow('"app/__jobs/"');
   expect(await client.getText('app/jobs/17')).toBe('job');

@@ -98,7 +98,7 @@ describe('txn --fail', () => {
     ['comparisons', `${'version("a") = "9"\n'.repeat(128)}\n\n\n`],
     ['requests', `version("a") = "9"\n\n${'get a\n'.repeat(128)}\n\n`],
     ['bytes', `value("a") = "${'x'.repeat(1_100_000)}"\n\n\nput b 1\n\n`],
-  ])('runs a transaction whose %s leave no room for naming', async (_, stdin) => {
+  ])('runs a transaction whose %s are too many to name the false one', async (_, stdin) => {
     expect(await cli.failure(words('txn --fail'), { stdin })).toEqual(exitsWith(1, 'comparisonFailed'));
   });
 });
