@@ -636,7 +636,7 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
       const past = (...flags: string[]): ReturnType<typeof runCli> =>
         runCli(['history', 'lost', '--from=place', ...flags], { cwd: temp.dir });
       const hint = `--backup=${backups[1]?.name}`;
-      expect((await past()).stderr).toContain(`${hint} shows the key's value in that backup`);
+      expect((await past()).stderr).toContain(`${hint} shows the changes of that history`);
       expect((await past(hint)).stdout.match(/\d$/gm)).toEqual(['0', '1', '2', '3']);
     } finally {
       await again.stop('SIGKILL');
