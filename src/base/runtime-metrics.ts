@@ -16,9 +16,7 @@ export interface JsRuntimeMetrics {
   };
   /** The fraction of time that the event loop was busy since the last scrape. */
   loopUtilization(): number;
-  /**
-   * Approximate number of bytes ever allocated on the heap, including freed ones; never decreases.
-   */
+  /** The number of bytes ever allocated on the heap, including freed ones. */
   allocated(): number;
   heap(): Readonly<Record<'used' | 'total' | 'limit' | 'external' | 'arrayBuffers', number>>;
 }

@@ -1,6 +1,6 @@
 /** The runtime's metrics: event loop delay, garbage collection and heap size. */
 import { constants, monitorEventLoopDelay, performance, PerformanceObserver } from 'node:perf_hooks';
-import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
+import { getHeapStatistics } from 'node:v8';
 import { Histogram } from '../base/metrics.ts';
 import type { JsRuntimeMetrics } from '../base/runtime-metrics.ts';
 import { EventLoopBlockTimes } from '../base/loop-block-times.ts';
@@ -47,15 +47,7 @@ export function startRuntimeMetrics(): JsRuntimeMetrics {
 type EngineMetrics = Pick<JsRuntimeMetrics, 'version' | 'loopUtilization' | 'allocated' | 'heap'>;
 
 function observeV8(gc: JsRuntimeMetrics['gc'], turns: EventLoopBlockTimes): EngineMetrics {
-  // New objects are allocated in the young generation, which is collected when it is full.
-  const young = (): { size: number; used: number } => {
-    const space = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space');
-    return { size: space?.space_size ?? 0, used: space?.space_used_size ?? 0 };
-  };
-  let collected = getHeapStatistics().used_heap_size;
-  let allocated = 0;
   new PerformanceObserver((list) => {
-    const { size } = young();
     for (const entry of list.getEntries()) {
       const kind = (entry as unknown as { detail?: { kind?: number } }).detail?.kind;
       const into =
@@ -66,7 +58,6 @@ function observeV8(gc: JsRuntimeMetrics['gc'], turns: EventLoopBlockTimes): Engi
             : gc.incremental;
       into.observe(entry.duration / 1000);
       turns.note('gc', entry.duration);
-      if (into === gc.minor) collected += size;
     }
   }).observe({ entryTypes: ['gc'] });
   let before = performance.eventLoopUtilization();
@@ -78,12 +69,7 @@ function observeV8(gc: JsRuntimeMetrics['gc'], turns: EventLoopBlockTimes): Engi
       before = now;
       return utilization;
     },
-    allocated() {
-      // Keep the total of allocated bytes from decreasing. The sum can dip briefly, since a garbage collection empties
-      // the young generation shortly before it is reported and added to `collected`.
-      allocated = Math.max(allocated, collected + young().used);
-      return allocated;
-    },
+    allocated: () => getHeapStatistics().total_allocated_bytes,
     heap() {
       const s = getHeapStatistics();
       const { external, arrayBuffers } = readMemoryUsage();

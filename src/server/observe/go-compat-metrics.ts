@@ -72,7 +72,7 @@ export function registerGoRuntimeMetrics(r: MetricsRegistry, f: JsRuntimeMetrics
     gauge(`go_memstats_${name}_bytes`, none, zero);
   gauge('go_memstats_heap_objects', none, zero);
   gauge('go_memstats_last_gc_time_seconds', none, zero);
-  counter('go_memstats_alloc_bytes_total', 'Bytes allocated since the start, estimated from garbage collections.', () =>
+  counter('go_memstats_alloc_bytes_total', 'Bytes allocated since the start, including freed ones.', () =>
     f.allocated(),
   );
   for (const name of ['frees', 'mallocs']) counter(`go_memstats_${name}_total`, none, zero);

@@ -1,5 +1,7 @@
 // Tests a member's process metrics against independent measurements from Node.
 import fs, { closeSync, openSync } from 'node:fs';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { describe, expect, it, vi } from 'vitest';
 import { processMetricReaders, readMemoryUsage } from '../../../src/host/process-metrics.ts';
 import { startRuntimeMetrics } from '../../../src/host/runtime-metrics.ts';
@@ -90,14 +92,17 @@ it('runtime metrics report event loop delay, utilization and heap use', async ()
   figures.loopUtilization();
   block(50);
   expect(figures.loopUtilization()).toBeGreaterThan(0.5);
-  // Short-lived objects also count as allocated memory.
-  const before = figures.allocated();
-  let kept: unknown;
-  for (let i = 0; i < 1_000_000; i++) kept = [i, kept === undefined];
-  await until('allocations to show', async () => {
-    await looks();
-    return figures.allocated() - before > 10e6;
-  });
   const { used, total, limit } = figures.heap();
   expect([used > 1e6, used <= total, total < limit]).toEqual([true, true, true]);
+});
+
+it('allocated bytes include short-lived objects that a major garbage collection frees', () => {
+  setFlagsFromString('--expose-gc');
+  const collectGarbage = runInNewContext('gc') as () => void;
+  const figures = startRuntimeMetrics();
+  const before = figures.allocated();
+  const recent: number[][] = [];
+  for (let i = 0; i < 1_000_000; i++) recent[i % 16] = [i, i];
+  collectGarbage();
+  expect(figures.allocated() - before).toBeGreaterThan(10e6);
 });
