@@ -21,7 +21,7 @@ describe('the work queue example', () => {
     return () => log.mockRestore();
   });
 
-  it('runs urgent jobs first, retries a failed job, and parks one that keeps failing', async () => {
+  it('the example queue runs jobs by priority, retries them, and moves one that keeps failing to failed-jobs', async () => {
     for (const name of ['flaky', 'good']) await order(client, { name });
     await order(client, { name: 'bad' }, true);
     const [tried, stop] = [[] as string[], new AbortController()];

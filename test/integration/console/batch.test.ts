@@ -112,7 +112,7 @@ it('a batch delete reports each skipped key once', async () => {
 describe('a batch copy or move', () => {
   const folders = { from: 'a/', to: 'b/', one: false, overwrite: false } as const;
 
-  it('copies keys to the new prefix with new leases, and undoes that', async () => {
+  it('gives the copy of a leased key its own lease, and undoes the copy of a prefix', async () => {
     const { ID } = await consoleClient.member.client.grantLease(60);
     await put({ 'a/x': '1', 'a/y/z': '2' });
     await consoleClient.member.client.put('a/leased', '3', { lease: ID });

@@ -24,7 +24,7 @@ it('does not repeat a write whose response is lost', async () => {
   expect(seen.writes).toBe(1);
 });
 
-it('gives up if a rival always wins', async () => {
+it('an addition fails with counterBusy when every attempt conflicts with another write', async () => {
   const { seen, result } = addBesideRival(() => ({ succeeded: false }));
   await expect(result).rejects.toThrow(withReason('counterBusy'));
   expect(seen.writes).toBe(additionAttemptsMax);

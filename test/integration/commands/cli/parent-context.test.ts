@@ -78,7 +78,7 @@ describe('while the context prod is current', () => {
     expect(await readWhere(await readChildEnv('lock l', { TSETCD_CONTEXT: 'staging' }))).toBe('staging');
   });
 
-  it('a variable that the parent has overridden does not reach the child', async () => {
+  it('a child of `lock` does not use a context or endpoints variable that a flag of `lock` overrode', async () => {
     expect(await failure(await readChildEnv('--context staging lock l', { TSETCD_CONTEXT: 'prod' }))).toEqual(refusal);
     expect(await failure(await readChildEnv('--endpoints @staging lock l', { TSETCD_CONTEXT: 'prod' }))).toEqual(
       refusal,
