@@ -1,7 +1,6 @@
 /** Decides which web pages may call the client port. Programs send no `Origin`, and are not affected. */
 import { isIP } from 'node:net';
 import type { HttpRequest } from '../../wire/http/http.ts';
-import { kvPathPrefix } from './kv-request.ts';
 
 export interface OriginRules {
   readonly cors: readonly string[];
@@ -29,11 +28,14 @@ export function isFromForeignPage(request: HttpRequest, rules: OriginRules): boo
   // PowerShell calls itself Mozilla too.
   const isBrowser = /^Mozilla\/(?!.*PowerShell)/.test(headers.get('user-agent') ?? '');
   const own = `${secure ? 'https' : 'http'}://${host}`;
-  // A browser sends no `Origin` with a GET for the page's own origin, and only `/kv` returns keys for a GET.
-  const origin = headers.get('origin') ?? (isBrowser && path.startsWith(kvPathPrefix) ? own : undefined);
+  const origin = headers.get('origin') ?? (isBrowser && !publicPathPattern.test(path) ? own : undefined);
   if (origin === undefined || isListedOrigin(origin, cors)) return false;
+  // A browser sends no `Origin` with a GET for the page's own origin. A proxy may have ended TLS, and replaced `Host`.
+  const pages = headers.has('origin') ? [] : [`https://${host}`, URL.parse(headers.get('referer') ?? '')?.origin];
+  if (pages.some((page) => page !== undefined && isListedOrigin(page, cors))) return false;
   // TLS proves the name, also if it ends at a proxy in front of this member.
-  if (withPort(origin) === withPort(`https://${host}`)) return !secure && cors.length > 0;
+  const isOwnPage = withPort(origin) === withPort(`https://${host}`) || headers.get('sec-fetch-site') === 'same-origin';
+  if (isOwnPage && origin.startsWith('https:')) return !secure && cors.length > 0;
   if (withPort(origin) !== withPort(own)) return true;
   // Libraries send the server's URL as a WebSocket's origin. A page cannot change its `User-Agent` there.
   return (isBrowser || !headers.has('upgrade')) && mayBeReboundName(host, rules);

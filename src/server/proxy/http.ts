@@ -1,6 +1,7 @@
 /**
  * HTTP on the proxy's ports: the metrics of a member and of the proxy, and health checks of both.
  */
+import { markOptional } from '../../api/optional-call.ts';
 import type { Log } from '../../base/log.ts';
 import type { Client } from '../../client/client.ts';
 import type { HttpHandler, HttpRequest, HttpResponse } from '../../wire/http/http.ts';
@@ -11,6 +12,7 @@ import {
   sendHttpResponse,
   sendTextResponse,
 } from '../../wire/http/http-responses.ts';
+import { isFromForeignPage } from '../http/origins.ts';
 import { isAuthRefusal } from './credentials.ts';
 
 /** How long to wait for a read, and for a watch to be confirmed, ms, as in etcd's proxy. */
@@ -47,8 +49,11 @@ export function createProxyHttpHandler(pages: ProxyRoutesOptions): HttpHandler {
       case '/proxy/health':
         return void serveHealth(pages, request, response, () => checkProxyHealth(pages));
     }
-    if (pages.profiles !== undefined && path.startsWith('/debug/')) pages.profiles(request, response);
-    else sendTextResponse(response, 404, '404 page not found');
+    if (pages.profiles === undefined || !path.startsWith('/debug/'))
+      sendTextResponse(response, 404, '404 page not found');
+    else if (isFromForeignPage(request, { cors: [], hostWhitelist: [] }))
+      sendTextResponse(response, 403, "403 origin not allowed: use the proxy's IP address, or TLS");
+    else pages.profiles(request, response);
   };
 }
 
@@ -68,7 +73,7 @@ async function serveHealth(
 
 async function checkUpstreamHealth(client: Client): Promise<string> {
   try {
-    await client.get('a', { timeoutMs: readTimeoutMs });
+    await client.get('a', markOptional({ timeoutMs: readTimeoutMs }));
     return '';
   } catch (error) {
     // A member checks the user of a linearizable read only after it has reached a quorum.

@@ -5,6 +5,8 @@ import type { HttpRequest } from '../../../../src/wire/http/http.ts';
 const browser = { 'user-agent': 'Mozilla/5.0 (X11; Linux x86_64)' };
 const page = (origin: string) => ({ ...browser, origin });
 const rebound = { host: 'news.example:2379', headers: page('http://news.example:2379') };
+const ui = ['https://ui.example'];
+const sameOrigin = { 'sec-fetch-site': 'same-origin' };
 const socket = { ...rebound, headers: { upgrade: 'websocket', origin: 'http://news.example:2379' } };
 
 it.each<[string, boolean, Partial<OriginRules> & { host?: string; path?: string; headers?: object }]>([
@@ -27,6 +29,31 @@ it.each<[string, boolean, Partial<OriginRules> & { host?: string; path?: string;
   ['a page at a name in --host-whitelist', false, { ...rebound, hostWhitelist: ['news.example'] }],
   ['a page behind a proxy that ends TLS', false, { host: 'etcd.example', headers: page('https://etcd.example') }],
   ["a rebound page's GET of /kv", true, { ...rebound, headers: browser, path: '/kv/a' }],
+  ["a rebound page's GET of /debug/vars", true, { ...rebound, headers: browser, path: '/debug/vars' }],
+  ["a rebound page's GET of a profile", true, { ...rebound, headers: browser, path: '/debug/pprof/heap' }],
+  [
+    "a browser's GET of /health at any name, with --cors",
+    false,
+    { ...rebound, headers: browser, path: '/health', cors: ui },
+  ],
+  ["a listed page's GET behind a TLS proxy", false, { host: 'ui.example', headers: browser, path: '/kv/a', cors: ui }],
+  ["an unlisted name's GET beside a listed page", true, { ...rebound, headers: browser, path: '/kv/a', cors: ui }],
+  [
+    "a listed page's GET behind a proxy that replaces Host",
+    false,
+    { host: 'm1.internal:2379', headers: { ...browser, referer: 'https://ui.example/a' }, path: '/kv/a', cors: ui },
+  ],
+  [
+    'a page of its own origin behind a TLS proxy that replaces Host',
+    false,
+    { headers: { ...page('https://ui.example'), ...sameOrigin } },
+  ],
+  [
+    'a page of another site behind that proxy',
+    true,
+    { headers: { ...page('https://news.example'), 'sec-fetch-site': 'cross-site' } },
+  ],
+  ['a rebound page that is its own origin', true, { ...rebound, headers: { ...rebound.headers, ...sameOrigin } }],
   [
     "PowerShell's GET of /kv",
     false,

@@ -43,7 +43,10 @@ function get(path: string, more: Partial<ProxyRoutesOptions> = {}, request: Part
       head: (status: number, headers: HttpHeaders) => (head = [status, headers]),
       end: (body: string) => resolve({ status: head[0], headers: head[1], body }),
     };
-    void routes({ method: 'GET', path, secure: false, ...request } as HttpRequest, response as unknown as HttpResponse);
+    void routes(
+      { method: 'GET', path, secure: false, host: '127.0.0.1', headers: new Map(), ...request } as HttpRequest,
+      response as unknown as HttpResponse,
+    );
   });
 }
 
@@ -79,12 +82,21 @@ it('the proxy serves /debug/pprof only when enabled, and 404 for unknown paths',
     expect([reply.status, reply.body]).toEqual([404, '404 page not found\n']);
 });
 
+it('the proxy refuses a profile to a page at a rebound name', async () => {
+  const profiles: ProxyRoutesOptions['profiles'] = (_request, response) => response.end('profile');
+  const headers = new Map([['user-agent', 'Mozilla/5.0']]);
+  expect(await get('/debug/pprof/heap', { profiles }, { headers })).toMatchObject({ body: 'profile' });
+  expect(await get('/debug/pprof/heap', { profiles }, { headers, host: 'news.example' })).toMatchObject({
+    status: 403,
+  });
+});
+
 describe('proxy GET /health', () => {
   const well = { status: 200, body: '{"health":"true","reason":""}' };
 
   it('is healthy when a read succeeds or is denied permission within one second', async () => {
     expect(await get('/health')).toMatchObject(well);
-    expect(asked).toEqual([['a', { timeoutMs: 1000 }]]);
+    expect(asked).toMatchObject([['a', { timeoutMs: 1000 }]]);
     readError = new RpcError({ code: Code.PermissionDenied, message: 'no' });
     expect(await get('/health')).toMatchObject(well);
     expect(lines).toEqual([]);
