@@ -6,7 +6,7 @@ import { findListName } from './formats/layers.ts';
 import type { FileKeyValue } from './formats/records.ts';
 import { addLeases } from './key-leases.ts';
 import { findSkipReason } from './skipped-keys.ts';
-import { findEtcdErrorName, type RpcCaller, TxnSplitter } from './txn-splitter.ts';
+import { findEtcdErrorName, type RpcCaller, TxnSplitter, toOptionalCaller } from './txn-splitter.ts';
 
 const warningsMax = 20;
 /** How many keys are read beyond those that a list should have. */
@@ -43,9 +43,11 @@ export class ListLeftovers {
           limit: size + extraKeysMax,
         },
       }));
-      const found = await caller.call(KV.txn, { success }).catch((error: unknown) => {
-        if (findEtcdErrorName(error) !== 'permissionDenied') throw error;
-      });
+      const found = await toOptionalCaller(caller)
+        .call(KV.txn, { success })
+        .catch((error: unknown) => {
+          if (findEtcdErrorName(error) !== 'permissionDenied') throw error;
+        });
       for (const [i, [prefix, keys]] of lists.entries()) {
         const isLeftOver = (name: string): boolean => !keys.has(name) && /^\d+(\/|$)/.test(name.slice(prefix.length));
         const kvs = found?.responses[i]?.responseRange?.kvs ?? [];

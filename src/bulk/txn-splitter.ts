@@ -2,6 +2,8 @@
  * Splits requests about many keys into transactions that the server accepts. Its limits may be
  * lower than etcd's defaults.
  */
+import type { CallOptions } from '../wire/channel.ts';
+import { markOptional } from '../api/optional-call.ts';
 import type { TxnResponse } from '../api/gen/etcdserverpb.ts';
 import { KV, type MethodDef } from '../api/gen/methods.ts';
 import type { KeyValue } from '../api/gen/mvccpb.ts';
@@ -12,10 +14,20 @@ import { etcdErrorName } from '../client/errors.ts';
 /** Sends RPCs with the settings of the command or console session that provides it. */
 export interface RpcCaller {
   /** May throw an error of its own, with the `RpcError` as cause. */
-  call<Req, Res>(method: MethodDef<Req, Res>, request: MessageInit<Req>): Promise<Res>;
+  call<Req, Res>(
+    method: MethodDef<Req, Res>,
+    request: MessageInit<Req>,
+    options?: Pick<CallOptions, 'metadata'>,
+  ): Promise<Res>;
   /** Total time limit for a call, ms. */
   readonly commandTimeoutMs: number;
 }
+
+/** Returns a caller for checks that are skipped without the permission. See `markOptional`. */
+export const toOptionalCaller = (caller: RpcCaller): RpcCaller => ({
+  commandTimeoutMs: caller.commandTimeoutMs,
+  call: (method, request) => caller.call(method, request, markOptional({})),
+});
 
 /** Initial number of keys per transaction. Servers accept 128 by default. */
 const keysMax = 100;

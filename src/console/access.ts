@@ -65,5 +65,6 @@ export const consoleMetadata = { 'user-agent': 'tsetcd console' };
 
 export const createCaller = ({ access, signal }: { access: ClusterAccess; signal?: AbortSignal }): RpcCaller => ({
   commandTimeoutMs: clusterCallTimeoutMs,
-  call: (method, request) => access.client.call(method, request, { timeoutMs: clusterCallTimeoutMs, signal }),
+  call: (method, request, options) =>
+    access.client.call(method, request, { ...options, timeoutMs: clusterCallTimeoutMs, signal }),
 });

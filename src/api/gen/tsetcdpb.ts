@@ -378,6 +378,9 @@ export interface DeniedCall {
   role: string;
   userExists: boolean;
   nameTruncated: boolean;
+  otherUsers: string[];
+  otherUserCount: number;
+  newRole: string;
 }
 export const DeniedCall: ProtoCodec<DeniedCall> = /* @__PURE__ */ createProtoCodec<DeniedCall>({
   typeName: 'tsetcdpb.DeniedCall',
@@ -395,6 +398,9 @@ export const DeniedCall: ProtoCodec<DeniedCall> = /* @__PURE__ */ createProtoCod
       role: '',
       userExists: false,
       nameTruncated: false,
+      otherUsers: [],
+      otherUserCount: 0,
+      newRole: '',
     };
   },
   write(m, w) {
@@ -446,6 +452,19 @@ export const DeniedCall: ProtoCodec<DeniedCall> = /* @__PURE__ */ createProtoCod
       w.varint32(96);
       w.varint32(m.nameTruncated ? 1 : 0);
     }
+    if (m.otherUsers !== undefined)
+      for (const e of m.otherUsers) {
+        w.varint32(106);
+        w.string(e);
+      }
+    if (m.otherUserCount !== undefined && m.otherUserCount !== 0) {
+      w.varint32(112);
+      w.int64(m.otherUserCount);
+    }
+    if (m.newRole !== undefined && m.newRole.length !== 0) {
+      w.varint32(122);
+      w.string(m.newRole);
+    }
   },
   read(r, end) {
     const m = DeniedCall.create();
@@ -488,6 +507,15 @@ export const DeniedCall: ProtoCodec<DeniedCall> = /* @__PURE__ */ createProtoCod
           break;
         case 96:
           m.nameTruncated = r.bool();
+          break;
+        case 106:
+          m.otherUsers.push(r.string());
+          break;
+        case 112:
+          m.otherUserCount = r.int64();
+          break;
+        case 122:
+          m.newRole = r.string();
           break;
         default:
           r.skip(tag);

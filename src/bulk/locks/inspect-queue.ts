@@ -18,7 +18,7 @@ import { compare } from '../../client/txn.ts';
 import { addLeases } from '../key-leases.ts';
 import { isSharedLockKey, parseLeftoverName, parseLockName } from '../lock-key.ts';
 import { appendSlash } from '../prefix-checks.ts';
-import { findEtcdErrorName, type RpcCaller } from '../txn-splitter.ts';
+import { findEtcdErrorName, type RpcCaller, toOptionalCaller } from '../txn-splitter.ts';
 
 /** How many older keys of one lock are listed, looked up one by one, and reported as foreign. */
 const olderKeysMax = 1000;
@@ -68,9 +68,10 @@ export async function inspectQueue(
   queue: readonly KeyValue[],
 ): Promise<InspectedQueue> {
   const known = { name, queue, foreign: [] };
+  const optional = toOptionalCaller(caller);
   const [first] = queue;
-  if (first === undefined) return (await findLoneLeftover(caller, name).catch(ignoreUnreadable)) ?? known;
-  const older = await readOlderKeys(caller, name, first, 0).catch(ignoreUnreadable);
+  if (first === undefined) return (await findLoneLeftover(optional, name).catch(ignoreUnreadable)) ?? known;
+  const older = await readOlderKeys(optional, name, first, 0).catch(ignoreUnreadable);
   if (older === undefined) return known;
   const own: QueuedKey[] = [];
   const foreign: ForeignKey[] = [];
@@ -84,7 +85,7 @@ export async function inspectQueue(
   }
   const holdsAlone = suspects.length === 0 && !queue.some(({ key }) => isSharedLockKey(key));
   const handover = holdsAlone
-    ? await findHandover(caller, name, first, older.revision).catch(ignoreUnreadable)
+    ? await findHandover(optional, name, first, older.revision).catch(ignoreUnreadable)
     : undefined;
   return { name, queue: [...own, ...queue], foreign: foreign.slice(0, foreignKeysMax), handover };
 }

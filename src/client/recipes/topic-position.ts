@@ -18,6 +18,7 @@
  *
  * That field counts only while both keys have the same mod revision, so any other write of the position voids it.
  */
+import { markOptional } from '../../api/optional-call.ts';
 import type { ResponseHeader } from '../../api/gen/etcdserverpb.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { Code } from '../../api/status.ts';
@@ -190,7 +191,7 @@ export class SubscriberPosition {
   }
 
   async #readSubscription(): Promise<KeyValue | undefined> {
-    const read = readCurrentKey(this.#client, this.#keys.subscription, { signal: this.#signal });
+    const read = readCurrentKey(this.#client, this.#keys.subscription, markOptional({ signal: this.#signal }));
     return (await read.catch(ignoreRefusal))?.kvs[0];
   }
 
@@ -199,7 +200,7 @@ export class SubscriberPosition {
       .txn()
       .if(compare.createRevision(this.#keys.position, '=', createRevision))
       .then(op.put(this.#keys.subscription, JSON.stringify({ format: 1, createRevision })));
-    await retryDuringOutage('subscribe', () => txn.commit().catch(ignoreRefusal), this.#signal);
+    await retryDuringOutage('subscribe', () => txn.commit(markOptional({})).catch(ignoreRefusal), this.#signal);
   }
 
   async #write(revision: number, progress?: Subscription['progress']): Promise<boolean> {
@@ -215,7 +216,7 @@ export class SubscriberPosition {
         .if(compare.modRevision(key, '=', this.#written))
         .then(...puts)
         .else(op.get(key))
-        .commit();
+        .commit(progress && markOptional({}));
       if (succeeded) return responseRevision({ header });
       // The position may have been written by an earlier attempt of this call whose response was lost.
       const now = responses[0]?.responseRange?.kvs[0];

@@ -8,6 +8,7 @@
  * Each message is a separate key, so that compaction never removes an unread one. Messages stay until `trim` is called
  * or their `ttl` expires.
  */
+import { markOptional } from '../../api/optional-call.ts';
 import {
   RangeRequest_SortOrder as SortOrder,
   RangeRequest_SortTarget as SortTarget,
@@ -144,7 +145,7 @@ export class Topic {
       .txn()
       .if(compare.version(position, '=', 0))
       .then(op.delete(subscription));
-    await confirmDeletion(this.#client, subscription, txn.commit(options), options).catch(ignoreRefusal);
+    await confirmDeletion(this.#client, subscription, txn.commit(markOptional(options)), options).catch(ignoreRefusal);
   }
 
   /**
@@ -194,7 +195,8 @@ export class Topic {
   /** Returns the lowest position of all subscribers; 0 if there are none. */
   async #readLowestPosition(options: CallOptions): Promise<number> {
     // A subscriber corrects its position first, so the opposite order could pair a copied position with a new subscription.
-    const subscriptions = (await this.#client.list(this.#subscriptions, options).catch(ignoreRefusal)) ?? [];
+    const subscriptions =
+      (await this.#client.list(this.#subscriptions, markOptional(options)).catch(ignoreRefusal)) ?? [];
     const byName = new Map(subscriptions.map((kv) => [bytesToLatin1(kv.key.subarray(this.#subscriptions.length)), kv]));
     const positions = (await this.#client.list(this.#positions, options)).map((kv) =>
       decidePosition(kv, byName.get(bytesToLatin1(kv.key.subarray(this.#positions.length)))),

@@ -1,4 +1,5 @@
 /** Finds completions for the last word of a command line. */
+import { markOptional } from '../../api/optional-call.ts';
 import { Auth, Cluster, Lease } from '../../api/gen/methods.ts';
 import { readContexts } from '../cli/connection/contexts.ts';
 import { findCommand, flagsForCommand, UnknownCommand } from '../cli/find-command.ts';
@@ -136,11 +137,11 @@ async function completeFromServer(
           return leases.map((l) => ({ value: formatPaddedHexId(l.ID), about: '' }));
         }
         case 'users': {
-          const { users } = await inv.call(Auth.userList, {}, options);
+          const { users } = await inv.call(Auth.userList, {}, markOptional(options));
           return users.map((value) => ({ value, about: '' }));
         }
         case 'roles': {
-          const { roles } = await inv.call(Auth.roleList, {}, options);
+          const { roles } = await inv.call(Auth.roleList, {}, markOptional(options));
           return roles.map((value) => ({ value, about: '' }));
         }
       }

@@ -2,6 +2,7 @@
  * Collects the facts for `doctor`. Probes all endpoints and members concurrently, so that unreachable ones cost only
  * one timeout.
  */
+import { markOptional } from '../../api/optional-call.ts';
 import { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import {
@@ -70,7 +71,7 @@ export async function collectFacts(options: CollectFactsOptions): Promise<Doctor
   const { username, password } = options.client;
   const savedToken = options.client.token ?? options.client.tokens?.load();
   const login = await loginToAnyMember(options.client, options.probeTimeoutMs);
-  const probeOptions = { ...options, client: login.client };
+  const probeOptions = { ...options, client: markOptional(login.client) };
   const cluster = new Client({ ...probeOptions.client, connectTimeoutMs: options.probeTimeoutMs, failFast: true });
   // If the login timed out, give that as the reason, since members would only report a missing user name.
   const whyRefused = (text: string): string =>

@@ -1,4 +1,5 @@
 /** Finds the positions of topic subscribers among a cluster's keys; `client/recipes/topic-position.ts` describes them. */
+import { markOptional } from '../../api/optional-call.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { bytesToLatin1, utf8Text } from '../../base/bytes.ts';
 import { quote } from '../../base/text/quote.ts';
@@ -58,7 +59,7 @@ export async function detectResetPositions(
 ): Promise<(pair: KeyPair) => boolean> {
   if (stored === undefined || demotedAt < stored.modRevision) return () => false;
   const isWanted = (modRevision: number): boolean => modRevision > stored.modRevision && modRevision < demotedAt;
-  const positions = await findPositions(destination, isWanted, call).catch((error: unknown) => {
+  const positions = await findPositions(destination, isWanted, markOptional(call)).catch((error: unknown) => {
     // A subscription may lie outside the prefix.
     if (findEtcdErrorName(error) === 'permissionDenied') return [];
     throw new SideError(destination, `read the prefix ${quote(destination.prefix)}`, error);

@@ -6,6 +6,7 @@ import type { InternalRaftRequest } from '../../api/gen/etcdserverpb.ts';
 import type { Status } from '../../api/status.ts';
 import type { CallerLogin, CallMetadata, CallPeerInfo } from '../../wire/call.ts';
 import type { ApplyResult, AuthInfo, RaftRequest } from '../../api/proposal.ts';
+import type { OwnRole } from './own-roles.ts';
 
 export type LoggedPasswordResult = 'pending' | { readonly request: InternalRaftRequest } | { readonly error: Status };
 
@@ -57,8 +58,8 @@ export interface AuthStore {
   checkLease(info: AuthInfo | undefined, lease: bigint, write: boolean): Status | undefined;
   /** The first key for which `checkLease` fails. */
   findForbiddenLeaseKey(info: AuthInfo | undefined, lease: bigint, write: boolean): Uint8Array | undefined;
-  /** For each of these users that exists, the role that it shares with the fewest others; empty if it has none. */
-  findOwnRoles(usernames: Iterable<string>): ReadonlyMap<string, string>;
+  /** For each of these users that exists, the role that it shares with the fewest others. */
+  findOwnRoles(usernames: Iterable<string>): ReadonlyMap<string, OwnRole>;
   /** Applies an auth request. The caller sets the revision in the result's header. */
   apply(request: InternalRaftRequest): ApplyResult;
   /**

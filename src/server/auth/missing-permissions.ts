@@ -2,7 +2,7 @@
 import type { MethodDef } from '../../api/gen/methods.ts';
 import type { AuthInfo } from '../../api/proposal.ts';
 import type { Status } from '../../api/status.ts';
-import { asBuffer, emptyBytes, prefixEnd } from '../../base/bytes.ts';
+import { bytesToLatin1, emptyBytes, prefixEnd } from '../../base/bytes.ts';
 import type { AuthStore } from './auth-store.ts';
 import { checkRequestPermissions, type PermissionChecker } from './request-check.ts';
 import { authorizeRpc, type RpcPermissionChecker } from './rpc-auth-rules.ts';
@@ -18,7 +18,7 @@ export interface MissingPermission {
 
 /** @returns views into the request; none if the call needs the root role */
 export function findMissingPermissions(
-  auth: AuthStore,
+  { auth, lessor }: { readonly auth: AuthStore; readonly lessor: { has(id: bigint): boolean } },
   method: MethodDef,
   info: AuthInfo,
   request: unknown,
@@ -44,16 +44,19 @@ export function findMissingPermissions(
     hasRole: () => false,
   };
   authorizeRpc({ auth: recorder }, method, info, request);
-  return missing.map((one) => widenToQueue(one, leases));
+  return missing.map((one) => widenToQueue(one, (id) => leases.has(id) || lessor.has(id)));
 }
 
-/** The key of a lock or an election is `NAME/LEASE`, which differs each time. Its user needs all of `NAME/`. */
-function widenToQueue(missing: MissingPermission, leases: ReadonlySet<bigint>): MissingPermission {
-  const key = asBuffer(missing.key);
-  const idStart = key.lastIndexOf('/') + 1;
-  const id = key.toString('latin1', idStart);
-  const isQueueKey = idStart > 0 && /^[1-9a-f][\da-f]{0,15}$/.test(id) && leases.has(BigInt(`0x${id}`));
-  if (!isQueueKey || missing.rangeEnd.length > 0) return missing;
-  const queue = key.subarray(0, idStart);
+/** The end of a lock's key: its lease, after a semaphore's permit; or the timestamp of a reader, writer or waiter. */
+const queueKeyEnd = /\/(?:(?:permit-[\da-f]+\/)?([1-9a-f][\da-f]{0,15})|(?:read|write|waiters)\/\d{19})$/;
+const queueKeyEndBytesMax = 64;
+
+/** The key of a lock or an election, such as `NAME/LEASE`, differs each time. Its user needs all of `NAME/`. */
+function widenToQueue(missing: MissingPermission, isLease: (id: bigint) => boolean): MissingPermission {
+  const start = Math.max(0, missing.key.length - queueKeyEndBytesMax);
+  const end = queueKeyEnd.exec(bytesToLatin1(missing.key.subarray(start)));
+  if (end === null || missing.rangeEnd.length > 0 || (end[1] !== undefined && !isLease(BigInt(`0x${end[1]}`))))
+    return missing;
+  const queue = missing.key.subarray(0, start + end.index + 1);
   return { ...missing, key: queue, rangeEnd: prefixEnd(queue) };
 }

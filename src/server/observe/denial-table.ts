@@ -11,6 +11,8 @@ const rowsMax = 100;
 /** Longer keys and names are truncated, which keeps the table below 100 KB. */
 const keyBytesMax = 256;
 const nameCharsMax = 120;
+/** A report names this many of a role's other users, and counts the rest. */
+const otherUsersMax = 10;
 
 /** Keys are in latin1. They are empty if the call needs the root role. */
 interface Denial {
@@ -60,7 +62,8 @@ export class DenialTable {
       const info = { username: row.user, revision: auth.revision };
       const may = (write: boolean): boolean =>
         (key.length === 0 ? auth.checkAdmin(info) : auth.checkRange(info, key, rangeEnd, write)) === undefined;
-      const role = roles.get(row.user);
+      const { name = '', users = [] } = roles.get(row.user) ?? {};
+      const others = users.slice(0, otherUsersMax + 1).filter((user) => user !== row.user);
       return {
         ...row,
         key,
@@ -68,9 +71,12 @@ export class DenialTable {
         ageMs: Math.round(nowMs - atMs),
         mayRead: may(false),
         mayWrite: may(true),
-        role: truncateName(role ?? ''),
-        userExists: role !== undefined,
-        nameTruncated: Math.max(row.user.length, role?.length ?? 0) > nameCharsMax,
+        role: users.length > 0 ? truncateName(name) : '',
+        newRole: users.length > 0 ? '' : truncateName(name),
+        otherUsers: others.slice(0, otherUsersMax).map(truncateName),
+        otherUserCount: Math.max(0, users.length - 1),
+        userExists: roles.has(row.user),
+        nameTruncated: Math.max(row.user.length, name.length) > nameCharsMax,
       };
     });
   }

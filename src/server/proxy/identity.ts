@@ -3,10 +3,11 @@
  * or lease renewals, so that each user gets the same data as without the proxy. Otherwise one user could see another's
  * keys.
  */
+import { optionalHeader } from '../../api/optional-call.ts';
 import type { CallMetadata } from '../../wire/call.ts';
 
 /** The metadata that members use; other metadata is not forwarded. */
-const forwardedMetadataKeys = ['token', 'authorization', 'hasleader'] as const;
+const forwardedMetadataKeys = ['token', 'authorization', 'hasleader', optionalHeader] as const;
 
 export interface CallerIdentity {
   /** A key that is equal for all calls that may share responses. */

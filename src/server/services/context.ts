@@ -27,6 +27,7 @@ import { GrpcHealthState } from './health.ts';
 import { beginRequestSpan } from '../observe/request-spans.ts';
 import type { FailableCall, RpcCaller } from './call-authorizer.ts';
 import { ClientTable } from '../observe/client-table.ts';
+import { optionalHeader } from '../../api/optional-call.ts';
 import { DenialTable } from '../observe/denial-table.ts';
 import { findMissingPermissions } from '../auth/missing-permissions.ts';
 import { PrefixQuotas, type QuotaReservation, releaseQuota } from './sharing/prefix-quotas.ts';
@@ -313,7 +314,8 @@ export class ServiceContext {
     if (anonymous) return undefined;
     const refused = error ?? authorizeRpc(this.#authScope, method as unknown as MethodDef, info, request);
     if (refused === undefined) return info;
-    if (refused === errors.permissionDenied) this.#recordDenial(info, method as unknown as MethodDef, request);
+    if (refused === errors.permissionDenied && !caller.metadata.has(optionalHeader))
+      this.#recordDenial(info, method as unknown as MethodDef, request);
     caller.fail(refused);
     return false;
   }
@@ -321,7 +323,7 @@ export class ServiceContext {
   /** Checks a denied call again to find what it lacks, so that allowed calls need not keep track. */
   #recordDenial(info: AuthInfo | undefined, method: MethodDef, request: unknown): void {
     if (info !== undefined)
-      this.denials.record(info.username, method, findMissingPermissions(this.member.auth, method, info, request));
+      this.denials.record(info.username, method, findMissingPermissions(this.member, method, info, request));
   }
 
   /** Returns an error if users or roles have changed since the caller was authorized. Call this after a wait. */

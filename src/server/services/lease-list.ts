@@ -4,8 +4,6 @@
  *
  * LeaseLeasesResponse { 1 header, 2 leases }, LeaseStatus { 1 ID }
  */
-import { errors } from '../../api/status.ts';
-import { emptyBytes } from '../../base/bytes.ts';
 import { writeBigVarint } from '../../base/varint.ts';
 import type { LeaseLeasesRequest, LeaseLeasesResponse } from '../../api/gen/etcdserverpb.ts';
 import { CooperativeScheduler, type CooperativeTask } from '../../base/slicing/cooperative-scheduler.ts';
@@ -40,16 +38,16 @@ export class LeaseListResponder {
     else this.#turns.run(this.#check(call, info));
   }
 
-  /** A lease may be listed only if the caller may read its keys. A single forbidden key fails the whole request. */
+  /**
+   * A lease may be listed only if the caller may read its keys. A single forbidden key fails the whole request. That is
+   * not recorded as a denial: the caller did not ask for that key, which is usually another team's.
+   */
   *#check(call: LeaseListCall, info: AuthInfo | undefined): CooperativeTask {
     const { auth, lessor } = this.#context.member;
     let left = checksPerPart;
     for (const id of lessor.ids()) {
       const denied = auth.checkLease(info, id, false);
       if (denied !== undefined) {
-        const key = auth.findForbiddenLeaseKey(info, id, false);
-        if (denied === errors.permissionDenied && info !== undefined && key !== undefined)
-          this.#context.denials.record(info.username, call.method, [{ key, rangeEnd: emptyBytes, write: false }]);
         call.fail(denied);
         return;
       }

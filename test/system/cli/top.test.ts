@@ -103,7 +103,7 @@ describe.each(kinds)('`tsetcd top` against %s', { timeout: 120_000 }, (kind) => 
   });
 });
 
-it('`tsetcd top` reports when the user lacks permission to watch all keys', { timeout: 120_000 }, async () => {
+it('`tsetcd top` reports when the user may read no keys', { timeout: 120_000 }, async () => {
   const member = await startSingleMember({ args: ['--bcrypt-cost=4'] });
   const client = connect(member.endpoint);
   try {

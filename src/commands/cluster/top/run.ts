@@ -3,8 +3,9 @@ import { isatty } from 'node:tty';
 import { isUtf8 } from 'node:buffer';
 import { utf8Text } from '../../../base/bytes.ts';
 import type { Timer } from '../../../base/clock.ts';
-import type { Client } from '../../../client/client.ts';
+import type { Watcher } from '../../../client/watcher.ts';
 import type { CommandInvocation } from '../../cli/invocation.ts';
+import { fetchOwnRanges } from '../../cli/own-ranges.ts';
 import { writeStdout } from '../../process/output.ts';
 import { createStopSignal } from '../../process/signals.ts';
 import { parseOptionalPrefix } from '../../cli/flags/prefix-argument.ts';
@@ -32,19 +33,21 @@ export interface TopOptions {
   readonly called: Pick<DoctorConnectionArgs, 'flags' | 'typed'>;
 }
 
-/** Counts the changes that a watch delivers. */
+/** Counts the changes that watches deliver. */
 class ChangeCounter {
   readonly #hot: HotKeyTracker;
   readonly #began: number[] = [performance.now()];
   #refused: string | undefined;
 
-  constructor(client: Client, prefix: Uint8Array, isGrouped: boolean) {
+  constructor(watchers: readonly Watcher[], isGrouped: boolean) {
     this.#hot = new HotKeyTracker(intervalsKept, { isGrouped });
-    const watcher = client.watch(prefix, { prefix: true });
-    watcher.onBatch = ({ events }) => {
-      for (const { kv } of events) if (kv !== undefined) this.#hot.changed(kv.key);
-    };
-    watcher.onEnd = (error) => (this.#refused = error?.message);
+    if (watchers.length === 0) this.#refused = 'this user may read no keys';
+    for (const watcher of watchers) {
+      watcher.onBatch = ({ events }) => {
+        for (const { kv } of events) if (kv !== undefined) this.#hot.changed(kv.key);
+      };
+      watcher.onEnd = (error) => (this.#refused ??= error?.message);
+    }
   }
 
   seen(): HotKeysSummary {
@@ -74,7 +77,10 @@ export async function runTop(
   try {
     await readings.next();
     const isGrouped = isatty(1) && !inv.flags.given('write-out');
-    const changing = new ChangeCounter(client, parseOptionalPrefix(inv.flags.string('prefix')), isGrouped);
+    const prefix = parseOptionalPrefix(inv.flags.string('prefix'));
+    const own = inv.flags.given('prefix') ? undefined : await fetchOwnRanges(inv, probeTimeoutMs);
+    const watchers = own?.map(({ key, rangeEnd }) => client.watch(key, { end: rangeEnd }));
+    const changing = new ChangeCounter(watchers ?? [client.watch(prefix, { prefix: true })], isGrouped);
     if (isatty(1) && !inv.flags.bool('once') && !options.json) return await runLiveView(readings, changing, options);
     await inv.scope.race(sleep(processClock, options.intervalMs));
     const shown = { load: await readings.next(), changes: changing.seen() };

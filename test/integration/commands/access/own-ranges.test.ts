@@ -66,6 +66,11 @@ it.each(['tree billing/', 'tree *', 'get --prefix', 'find --namespace billing/',
   },
 );
 
+it('top watches the readable keys', async () => {
+  const { stdout } = await run('top --once --interval=500ms -w json');
+  expect(JSON.parse(stdout).changes).toEqual({ keys: [], prefixes: [] });
+});
+
 it('endpoint health --wait does not keep trying a wrong password', async () => {
   for (const flags of ['', ' --cluster'])
     expect((await run(`endpoint health --wait 1h${flags}`, 'app:no')).code).toBe(1);

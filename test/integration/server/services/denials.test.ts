@@ -70,7 +70,6 @@ it.each([
   ['long', { key: bytes('k'.repeat(100_000)) }],
   ['range', { key: bytes('a/x\0'), rangeEnd: bytes('c') }],
   ['open-range', { key: bytes('z'), rangeEnd: bytes('\0') }],
-  ['all', { key: bytes('\0'), rangeEnd: bytes('\0') }],
 ])('the suggested command is short text, and allows the read: %s', async (name, range) => {
   const client = await addUser(name);
   await expect(client.call(KV.range, range)).rejects.toMatchObject(denied);
@@ -108,9 +107,29 @@ it('names the key of a lease that denies a call, and suggests nothing for an adm
   await expect(client.call(Auth.userList, {})).rejects.toMatchObject(denied);
   expect(await denialsOf('renewer')).toMatchObject([
     { call: 'UserList', needs: 'the root role', commands: [] },
-    { call: 'LeaseLeases', needs: 'read access to the key "leased"' },
     { call: 'LeaseRevoke', needs: 'write access to the key "leased"' },
   ]);
+});
+
+it("doctor names the role's other users before the grant", async () => {
+  for (const name of ['bob', 'carol']) await addUser(name, ['team']);
+  await expect((await addUser('alice', ['team'])).get('plans')).rejects.toMatchObject(denied);
+  expect(await bash('tsetcd doctor; true')).toMatch(
+    /other users: bob, carol\n +tsetcd role grant-permission team read plans\n/,
+  );
+});
+
+it('suggests no command for a deleted user', async () => {
+  await expect((await addUser('leaver')).get('plans')).rejects.toMatchObject(denied);
+  await root.call(Auth.userDelete, { name: 'leaver' });
+  expect(await denialsOf('leaver')).toMatchObject([{ userExists: false, grant: undefined, commands: [] }]);
+});
+
+it('suggests a new role, and not one that was revoked from the user', async () => {
+  const client = await addUser('demoted', ['only-demoted']);
+  await root.call(Auth.userRevokeRole, { name: 'demoted', role: 'only-demoted' });
+  await expect(client.get('plans')).rejects.toMatchObject(denied);
+  expect(await denialsOf('demoted')).toMatchObject([{ grant: { role: 'only-demoted-2', isNewRole: true } }]);
 });
 
 it('user list -w grid shows the roles and ranges of each user', async () => {
