@@ -285,6 +285,11 @@ export interface Backend {
   // Small buckets.
   get(bucket: BucketName, key: Uint8Array): Uint8Array | undefined;
   put(bucket: BucketName, key: Uint8Array, value: Uint8Array): void;
+  /**
+   * Like `put`, for a large value that changes often. `encode` is called before the value is read or committed, and not
+   * at all if another call replaces it before. Only the store's size lags meanwhile.
+   */
+  putLazily(bucket: Exclude<BucketName, 'meta'>, key: Uint8Array, encode: () => Uint8Array): void;
   delete(bucket: BucketName, key: Uint8Array): void;
   /**
    * Passes up to `max` values of a bucket to `show`, in key order, starting at `from`. Some may be passed twice.

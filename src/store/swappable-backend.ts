@@ -29,6 +29,9 @@ export class SwappableBackend implements BackendDelegate {
   put(bucket: BucketName, key: Uint8Array, value: Uint8Array): void {
     this.current.put(bucket, key, value);
   }
+  putLazily(bucket: Exclude<BucketName, 'meta'>, key: Uint8Array, encode: () => Uint8Array): void {
+    this.current.putLazily(bucket, key, encode);
+  }
   delete(bucket: BucketName, key: Uint8Array): void {
     this.current.delete(bucket, key);
   }

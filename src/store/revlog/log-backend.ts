@@ -6,7 +6,7 @@
  * commit runs at a time. Index checkpoints, full copies (images) of the buckets other than `key`, and segment rewrites
  * run in the background, between commits.
  */
-import { asBuffer, copyBytes } from '../../base/bytes.ts';
+import { asBuffer, copyBytes, equalBytes } from '../../base/bytes.ts';
 import { invariant } from '../../base/invariant.ts';
 import type { ConfState } from '../../raft/types.ts';
 import type {
@@ -110,6 +110,8 @@ export class LogBackend implements Backend {
 
   readonly #defragmentation: Defragmentation;
   readonly #views = new Set<LogBackendView>();
+  /** The value of `putLazily` that is not written yet. There is at most one, so that a commit stays short. */
+  #lazy: { readonly bucket: BucketName; readonly key: Uint8Array; readonly encode: () => Uint8Array } | undefined;
   readonly #build: StoreBuildWriter | undefined;
   /** Bulk-loads rows into the index while the store is being built. */
   readonly #load: IndexBulkLoader | undefined;
@@ -129,6 +131,7 @@ export class LogBackend implements Backend {
     this.#log = parts.log;
     this.#state = parts.state;
     this.#commits = parts.commits;
+    this.#commits.beforeCommit = () => this.#writeLazy();
     this.#defragmentation = new Defragmentation(parts);
     if (parts.isBuild) this.#build = new StoreBuildWriter(parts);
     if (how.build === 'at once')
@@ -408,15 +411,26 @@ export class LogBackend implements Backend {
       const own = this.#metaEntry(Buffer.from(key).latin1Slice());
       if (own !== false) return own;
     }
+    this.#writeLazy(bucket);
     return this.#index.get(bucket, key);
   }
 
   put(bucket: BucketName, key: Uint8Array, value: Uint8Array): void {
     if (bucket === 'meta' && this.#setMeta(Buffer.from(key).latin1Slice(), value)) return;
+    this.#writeLazy(bucket);
     this.#change(bucketNameToNumber(bucket), copyBytes(key), copyBytes(value));
   }
 
+  putLazily(bucket: Exclude<BucketName, 'meta'>, key: Uint8Array, encode: () => Uint8Array): void {
+    if (this.#lazy?.bucket !== bucket || !equalBytes(this.#lazy.key, key)) this.#writeLazy();
+    this.#lazy = { bucket, key: copyBytes(key), encode };
+    this.#commits.touch();
+    // An open view must learn the former value before it reads.
+    if (this.#views.size > 0) this.#writeLazy();
+  }
+
   delete(bucket: BucketName, key: Uint8Array): void {
+    this.#writeLazy(bucket);
     this.#change(bucketNameToNumber(bucket), copyBytes(key), undefined);
   }
 
@@ -426,10 +440,12 @@ export class LogBackend implements Backend {
     max: number,
     show: BucketValueVisitor,
   ): Uint8Array | undefined {
+    this.#writeLazy(bucket);
     return this.#index.eachValue(bucket, from, max, show);
   }
 
   entries(bucket: BucketName): [Uint8Array, Uint8Array][] {
+    this.#writeLazy(bucket);
     const list = this.#index.entries(bucket);
     return bucket === 'meta' ? withCommitMetaKeys(list, this) : list;
   }
@@ -443,6 +459,7 @@ export class LogBackend implements Backend {
     from: Uint8Array,
     bytesMax: number,
   ): { entries: [Uint8Array, Uint8Array][]; next: Uint8Array | undefined } {
+    this.#writeLazy(bucket);
     return this.#index.entriesFrom(bucket, from, bytesMax);
   }
 
@@ -453,6 +470,7 @@ export class LogBackend implements Backend {
   }
 
   view(): BackendView {
+    this.#writeLazy();
     const snapshot = this.#snapshot();
     const to = this.#parts.isEntryOpen ? this.#state.wholeMain + 1 : Infinity;
     const v = new LogBackendView(
@@ -595,6 +613,14 @@ export class LogBackend implements Backend {
   }
 
   // Buckets other than `key` (leases, auth, members, …).
+
+  /** Writes the pending value of `putLazily`; with `bucket`, only if it belongs there. */
+  #writeLazy(bucket = this.#lazy?.bucket): void {
+    const lazy = this.#lazy;
+    if (lazy === undefined || lazy.bucket !== bucket) return;
+    this.#lazy = undefined;
+    this.#change(bucketNameToNumber(bucket), lazy.key, lazy.encode());
+  }
 
   #change(bucket: number, key: Uint8Array, value: Uint8Array | undefined): void {
     const former = this.#index.get(bucketNumberToName(bucket), key);

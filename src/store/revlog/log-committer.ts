@@ -77,6 +77,8 @@ export class LogCommitter {
   #sealingWrites: DiskOp[] = [];
   #sealing: LogSegmentFile | undefined;
   #syncDir = false;
+  /** Appends the changes that were put off until the next commit. */
+  beforeCommit: (() => void) | undefined;
   /** Forces the next commit to start a new segment, however small the current one is. */
   leaveTail = false;
   /** The error that prevented a new segment from being created. */
@@ -363,6 +365,7 @@ export class LogCommitter {
   /** Appends a commit record to the log, which covers all records appended before it. */
   encode(): CommitRecord {
     const { log, state, checkpoints } = this.#parts;
+    this.beforeCommit?.();
     this.#flushKills();
     this.#appendImage();
     state.size.commit();

@@ -343,6 +343,10 @@ export class ModelBackend implements Backend {
     return this.#buckets.get(bucket)?.get(bytesToLatin1(key));
   }
 
+  putLazily(bucket: BucketName, key: Uint8Array, encode: () => Uint8Array): void {
+    this.put(bucket, key, encode());
+  }
+
   put(bucket: BucketName, key: Uint8Array, value: Uint8Array): void {
     const entries = this.#buckets.get(bucket) ?? new Map<string, Uint8Array>();
     const text = bytesToLatin1(key);
