@@ -49,6 +49,17 @@ export class KeyRangeSet {
     ends.splice(first, last - first, end);
   }
 
+  /** Removes the keys of a range. */
+  delete(start: string, end: string): void {
+    if (start >= end) return;
+    // Afterwards, one range contains all of these keys.
+    this.add(start, end);
+    const at = lowerBound(this.#ends, end);
+    const [[first = start], [last = end]] = [this.#starts.splice(at, 1), this.#ends.splice(at, 1)];
+    this.add(first, start);
+    this.add(end, last);
+  }
+
   addAll(other: KeyRangeSet): void {
     for (let i = 0; i < other.#starts.length; i++) this.add(other.#starts[i] as string, other.#ends[i] as string);
   }

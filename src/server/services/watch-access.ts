@@ -2,12 +2,14 @@
  * Keeps events from watch streams whose users have lost access. This also covers `Observe`, and waiting `Lock` and
  * `Campaign` calls, which are built on watches.
  *
- * A change of the auth state only marks the streams of the affected users. They accept no deliveries, as if their
- * clients did not read, until a background task has checked them:
+ * A change of the auth state only marks the streams of the affected users. Until a background task has checked all
+ * watches of such a stream, each delivery is checked instead, so that a series of changes holds up no permitted event.
+ * The task decides:
  *
  *     the user may read all watched keys            the stream continues, and has missed nothing
  *     the user is gone, or has another password     the stream ends
- *     a permission is missing                       the stream waits for `regrantMs`, and ends unless it is granted again
+ *     a permission is missing                       the stream accepts no deliveries, as if its client did not read, and
+ *                                                   ends unless the permission is granted again within `regrantMs`
  *
  * The whole stream ends, like a lost connection. Its client then logs in again, and each watch is checked as a new one.
  * If only one watch were cancelled, etcd's Go client would close its channel without an error, and Python's would wait.
@@ -18,7 +20,7 @@ import { CooperativeScheduler, type CooperativeTask } from '../../base/slicing/c
 import type { PausableSteps } from '../../base/slicing/time-slices.ts';
 import type { CallerLogin, StreamCall } from '../../wire/call.ts';
 import type { AffectedUsers, AuthStore } from '../auth/auth-store.ts';
-import type { WatchStream } from '../mvcc/watcher.ts';
+import type { Watcher, WatchStream } from '../mvcc/watcher.ts';
 
 /** How long a stream outlives a permission, ms. Tools replace permissions by revoking and then granting them. */
 const regrantMs = 5000;
@@ -27,14 +29,20 @@ const watchersPerStep = 64;
 /** The range end that stands for all keys from the first one on. */
 const unboundedRangeEnd = Uint8Array.of(0);
 
+interface LostPermission {
+  /** The first watcher that was found without it. */
+  readonly watcher: Watcher;
+  /** The timer that ends the wait for it, or that the wait is over. */
+  wait: Timer | 'over';
+}
+
 /** A watch stream, and what is known about its user's access. */
 export class WatchAccess {
   /** Undefined until the stream's first watch with authentication enabled. */
   login: CallerLogin | undefined;
-  /** Whether the stream must refuse deliveries. */
-  isWithheld = false;
-  /** While a permission is missing: the timer that ends the wait for it, or that the wait is over. */
-  regrantWait: Timer | 'over' | undefined;
+  /** Whether the user had access to all watches, and no change may have taken it away since. */
+  isChecked = true;
+  lost: LostPermission | undefined;
   readonly call: Pick<StreamCall, 'metadata' | 'peer'>;
   readonly stream: WatchStream;
   readonly end: () => void;
@@ -46,7 +54,8 @@ export class WatchAccess {
   }
 }
 
-type Verdict = 'allowed' | 'loginLost' | 'permissionLost';
+/** A watcher stands for a missing permission to read its keys. */
+type Verdict = 'allowed' | 'loginLost' | Watcher;
 
 /** All watch streams of a member. */
 export class WatchAccessGuard {
@@ -85,6 +94,20 @@ export class WatchAccessGuard {
     this.add(access);
   }
 
+  /** Whether the stream may receive a delivery for this watcher now. If not, it is resumed or ended later. */
+  admits(access: WatchAccess, watcher: Watcher): boolean {
+    return access.isChecked || (access.lost === undefined && this.#mayRead(access, watcher));
+  }
+
+  #mayRead({ login }: WatchAccess, { keyText, endText, single }: Watcher): boolean {
+    const auth = this.#auth;
+    if (!auth.enabled) return true;
+    if (login === undefined || !auth.isLoginValid(login)) return false;
+    const end = single ? emptyBytes : endText === '' ? unboundedRangeEnd : Buffer.from(endText, 'latin1');
+    const info = { username: login.username, revision: auth.revision };
+    return auth.checkRange(info, Buffer.from(keyText, 'latin1'), end, false) === undefined;
+  }
+
   #unindex(access: WatchAccess): void {
     const username = access.login?.username;
     const streams = this.#byUser.get(username);
@@ -93,12 +116,12 @@ export class WatchAccessGuard {
 
   #onChange(affected: AffectedUsers): void {
     for (const username of affected === 'all' ? this.#byUser.keys() : affected)
-      for (const access of this.#byUser.get(username) ?? []) this.#withholdUntilChecked(access);
-    for (const access of this.#awaitingRegrant) this.#withholdUntilChecked(access);
+      for (const access of this.#byUser.get(username) ?? []) this.#scheduleCheck(access);
+    for (const access of this.#awaitingRegrant) this.#scheduleCheck(access);
   }
 
-  #withholdUntilChecked(access: WatchAccess): void {
-    access.isWithheld = true;
+  #scheduleCheck(access: WatchAccess): void {
+    access.isChecked = false;
     this.#unchecked.add(access);
     if (this.#isChecking) return;
     this.#isChecking = true;
@@ -109,9 +132,8 @@ export class WatchAccessGuard {
     for (const access of this.#unchecked) {
       this.#unchecked.delete(access);
       const verdict = yield* this.#judge(access);
-      // During a long check, there may have been another change, or the stream may have ended.
-      const isOpen = this.#byUser.get(access.login?.username)?.has(access) === true;
-      if (isOpen && !this.#unchecked.has(access)) this.#carryOut(access, verdict);
+      // During a long check, the stream may have ended.
+      if (this.#byUser.get(access.login?.username)?.has(access) === true) this.#carryOut(access, verdict);
       yield;
     }
     this.#isChecking = false;
@@ -124,11 +146,11 @@ export class WatchAccessGuard {
     if (access.stream.size > 0) this.identify(access);
     const { login } = access;
     if (login === undefined || !auth.isLoginValid(login)) return access.stream.size === 0 ? 'allowed' : 'loginLost';
+    // Another permission that is missing by now gets a wait of its own. Tools replace many, one after the other.
+    if (access.lost !== undefined && this.#mayRead(access, access.lost.watcher)) this.#stopRegrantWait(access);
     let count = 0;
-    for (const { keyText, endText, single } of access.stream.watchers.values()) {
-      const end = single ? emptyBytes : endText === '' ? unboundedRangeEnd : Buffer.from(endText, 'latin1');
-      const info = { username: login.username, revision: auth.revision };
-      if (auth.checkRange(info, Buffer.from(keyText, 'latin1'), end, false) !== undefined) return 'permissionLost';
+    for (const watcher of access.stream.watchers.values()) {
+      if (!this.#mayRead(access, watcher)) return auth.isLoginValid(login) ? watcher : 'loginLost';
       if (++count % watchersPerStep === 0) yield;
     }
     return 'allowed';
@@ -137,21 +159,24 @@ export class WatchAccessGuard {
   #carryOut(access: WatchAccess, verdict: Verdict): void {
     if (verdict === 'allowed') {
       this.#stopRegrantWait(access);
-      access.isWithheld = false;
+      // A change during the check has scheduled another one.
+      access.isChecked = !this.#unchecked.has(access);
       access.stream.resume();
-    } else if (verdict === 'loginLost' || access.regrantWait === 'over') access.end();
-    else {
+    } else if (verdict === 'loginLost' || access.lost?.wait === 'over') access.end();
+    else if (access.lost === undefined) {
+      const onOver = (): void => {
+        lost.wait = 'over';
+        this.#scheduleCheck(access);
+      };
+      const lost: LostPermission = { watcher: verdict, wait: this.#clock.after(regrantMs, onOver) };
+      access.lost = lost;
       this.#awaitingRegrant.add(access);
-      access.regrantWait ??= this.#clock.after(regrantMs, () => {
-        access.regrantWait = 'over';
-        this.#withholdUntilChecked(access);
-      });
     }
   }
 
   #stopRegrantWait(access: WatchAccess): void {
-    if (access.regrantWait !== 'over') access.regrantWait?.cancel();
-    access.regrantWait = undefined;
+    if (access.lost?.wait !== 'over') access.lost?.wait.cancel();
+    access.lost = undefined;
     this.#awaitingRegrant.delete(access);
   }
 }

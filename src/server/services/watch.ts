@@ -297,7 +297,7 @@ class WatchSession {
 
   #deliver(d: WatchDelivery): boolean {
     if (this.#scope.over) return true;
-    if (this.#full || this.#access.isWithheld) return false;
+    if (this.#full || !this.#shared.guard.admits(this.#access, d.watcher)) return false;
     if (this.#batcher?.take(d) !== true) this.#writeTimed(d);
     return true;
   }

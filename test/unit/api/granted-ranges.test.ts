@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 import { clipRanges, coversRange, mergeGrants } from '../../../src/api/granted-ranges.ts';
 import { UserPermissions } from '../../../src/server/auth/permissions.ts';
+import { RoleGrants } from '../../../src/server/auth/role-grants.ts';
 import { compareBytes, emptyBytes, keyAfter } from '../../../src/base/bytes.ts';
 import { fc } from '../commands/seeded-fast-check.ts';
 
@@ -17,7 +18,7 @@ const has = (ranges, key): boolean => coversRange(ranges, { key, rangeEnd: keyAf
 it("merged and clipped grants hold exactly the keys that the server's own check allows, each once", async () => {
   await fc.assert(
     fc.property(fc.array(grant, { maxLength: 5 }), range, (grants, bounds) => {
-      const server = new UserPermissions(grants);
+      const server = new UserPermissions([new RoleGrants(grants)]);
       const ranges = clipRanges(mergeGrants(grants, 'read'), bounds);
       for (const { key, rangeEnd } of ranges) expect(server.allows(key, rangeEnd, false)).toBe(true);
       for (const key of keys) {

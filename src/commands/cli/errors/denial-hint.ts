@@ -9,6 +9,7 @@ import { prefixEnd } from '../../../base/bytes.ts';
 import { quote } from '../../../base/text/quote.ts';
 import { userFromTokenOrCert } from '../../../client/certified-user.ts';
 import { UserPermissions } from '../../../server/auth/permissions.ts';
+import { RoleGrants } from '../../../server/auth/role-grants.ts';
 import { checkRequestPermissions } from '../../../server/auth/request-check.ts';
 import { findAuthRule } from '../../../server/auth/rpc-auth-rules.ts';
 import { connectHttp2 } from '../../../wire/client/http2-channel.ts';
@@ -97,7 +98,7 @@ function widenToQueue({ ranges, leases }: Needs): Needs {
 }
 
 function describeMissing({ ranges, leases }: Needs, grants: readonly Permission[], command: CommandPath): string {
-  const granted = new UserPermissions(grants);
+  const granted = new UserPermissions([new RoleGrants(grants)]);
   const lacking = ranges.filter(({ key, rangeEnd, write }) => !granted.allows(key, rangeEnd, write));
   if (lacking.length === 0 && leases.length > 0) return formatList(leases);
   // Nothing seems to be lacking if a proxy adds a prefix, or the roles have just changed.

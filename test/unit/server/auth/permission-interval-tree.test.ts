@@ -5,6 +5,7 @@ import { expect, it } from 'vitest';
 import { Permission_Type } from '../../../../src/api/gen/authpb.ts';
 import { PermissionIntervalTree } from '../../../../src/server/auth/permission-interval-tree.ts';
 import { UserPermissions } from '../../../../src/server/auth/permissions.ts';
+import { RoleGrants } from '../../../../src/server/auth/role-grants.ts';
 
 type Range = readonly [key: string, rangeEnd: string];
 interface Case {
@@ -22,9 +23,15 @@ const bytes = (text: string): Buffer => Buffer.from(text, 'latin1');
 it('UserPermissions matches the recorded results of etcd’s interval tree on random grants', () => {
   const wrong: unknown[] = [];
   for (const { grants, covered, not } of cases) {
-    const user = new UserPermissions(
-      grants.map(([key, rangeEnd]) => ({ permType: Permission_Type.READ, key: bytes(key), rangeEnd: bytes(rangeEnd) })),
-    );
+    const user = new UserPermissions([
+      new RoleGrants(
+        grants.map(([key, rangeEnd]) => ({
+          permType: Permission_Type.READ,
+          key: bytes(key),
+          rangeEnd: bytes(rangeEnd),
+        })),
+      ),
+    ]);
     const judge = (expected: boolean, ranges: readonly Range[]): void => {
       for (const [key, end] of ranges)
         if (user.allows(bytes(key), bytes(end), false) !== expected) wrong.push({ grants, key, end, expected });
