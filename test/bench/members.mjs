@@ -1,6 +1,6 @@
 // Starts the etcd or tsetcd processes of a benchmark, with or without TLS, and measures their resource use.
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { freePorts } from '../support/free-ports.mjs';
@@ -17,6 +17,13 @@ export const node = process.env.TSETCD_NODE ?? process.execPath;
 /** Returns the words that start a build of tsetcd. A file of more than 1 MiB is an executable with its own runtime. */
 export function commandFor(program = single ?? join(top, 'bin/tsetcd'), nodeFlags = []) {
   return statSync(program).size > 2 ** 20 ? [resolve(program)] : [node, ...nodeFlags, program];
+}
+
+/** The allocator settings that a build ships: those in the systemd unit of its checkout, or else of this one. */
+function readAllocatorSettings(program = single ?? join(top, 'bin/tsetcd')) {
+  const unit = [join(program, '../..'), top].map((dir) => join(dir, 'deploy/tsetcd.service')).find(existsSync);
+  const settings = readFileSync(unit, 'utf8').matchAll(/\b(MALLOC_\w+)=(\d+)/g);
+  return Object.fromEntries(settings.map(([, name, value]) => [name, value]));
 }
 
 // With this variable, Node reads all CA certificates at each start. That takes 80 ms, twice as long as the start
@@ -80,6 +87,9 @@ export class Member extends ServerProcess {
     const ours = commandFor(this.program, this.nodeFlags);
     const words = this.kind === 'etcd' ? [join(bin, 'etcd')] : [...ours, 'server'];
     return [...words, ...flags];
+  }
+  spawnCommand(words, env = process.env) {
+    return super.spawnCommand(words, this.kind === 'tsetcd' ? { ...readAllocatorSettings(this.program), ...env } : env);
   }
   /** Calls the JSON gateway, which returns IDs and indexes as strings. */
   async ask(path, request = {}) {

@@ -1,6 +1,8 @@
 // `npm run bench [-- NAME …] [--quick] [--rounds N] [--json FILE] [--keys N] [--seconds N] [--kind etcd,tsetcd] [--dir DIR]`
 // Runs the workloads of workloads.mjs against the reference etcd and tsetcd (and ZooKeeper, for `peers`), in alternating
 // rounds, with the same load generators and disk. Prints the median and range of each metric and of its ratio to etcd.
+// The rows that BENCHMARKS.md publishes follow as Markdown; publish.mjs puts them there.
+// `--jobs N` sets how many rounds of an outage run at a time.
 // Each `--baseline [NAME=]PROGRAM` adds the members of another build's `bin/tsetcd` or executable, and the ratio to them.
 // `--loads NAME,…` selects among the loads of `secure`, or the jobs of `breadth` by a part of their name.
 import { execFileSync } from 'node:child_process';
@@ -10,6 +12,7 @@ import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { bin, Cluster } from './members.mjs';
 import { median } from './loads.mjs';
+import { formatTables } from './tables.mjs';
 import { workloadsFor } from './workloads.mjs';
 import { jars, ZooKeeperMember } from './zookeeper.mjs';
 
@@ -18,6 +21,7 @@ const { values: flags, positionals: wanted } = parseArgs({
   options: {
     quick: { type: 'boolean', default: false },
     rounds: { type: 'string' },
+    jobs: { type: 'string', default: '5' },
     json: { type: 'string' },
     kind: { type: 'string' },
     baseline: { type: 'string', multiple: true, default: [] },
@@ -29,7 +33,7 @@ const { values: flags, positionals: wanted } = parseArgs({
 });
 const scale = flags.quick ? 0.1 : 1;
 const count = (n) => Math.max(20, Math.round(n * scale));
-const rounds = Number(flags.rounds ?? (flags.quick ? 1 : 3));
+const countRounds = ({ once, rounds = 3 }) => (once ? 1 : Number(flags.rounds ?? (flags.quick ? 1 : rounds)));
 const keys = Number(flags.keys ?? count(1_000_000));
 const baselines = new Map(flags.baseline.map((text) => (text.includes('=') ? text.split('=') : ['baseline', text])));
 const isKind = (k) => flags.kind === undefined || flags.kind.split(',').includes(k);
@@ -72,15 +76,6 @@ function formatCell(label, measured) {
   return [`${label} ${show(median(values))} [${show(Math.min(...values))}…${show(Math.max(...values))}]`];
 }
 
-/** Finds the repetition (round) with the median ratio of tsetcd to etcd, and formats its two measurements. */
-function formatMedianRound(etcd, tsetcd) {
-  const measured = etcd
-    .map((value, round) => [value, tsetcd[round]])
-    .filter(([a, b]) => [a, b / a].every(Number.isFinite));
-  const middle = measured.sort(([a, b], [c, d]) => b / a - d / c)[measured.length >> 1];
-  return measured.length < 3 ? [] : [`its round: ${middle.map(show).join(' to ')}`];
-}
-
 const [cpu] = cpus();
 const version = execFileSync(join(bin, 'etcd'), ['--version']).toString().split('\n')[0];
 console.log(
@@ -101,14 +96,19 @@ for (const [name, workload] of Object.entries(workloads)) {
     continue;
   }
   const runs = Object.fromEntries(kinds.map((k) => [k, []]));
-  for (let round = 0; round < (workload.once ? 1 : rounds); round++)
-    // Reverse the order of the servers in every other round, so that a change in the machine's speed affects them
-    // equally.
-    for (const kind of round % 2 === 0 ? kinds : kinds.toReversed()) {
-      if ((workload.only ?? kind) !== kind) continue;
-      runs[kind].push(await measure(name, workload, kind));
-    }
+  // Reverse the order of the servers in every other round, so that a change in the machine's speed affects them equally.
+  const turns = Array.from({ length: countRounds(workload) }, (_, round) =>
+    (round % 2 === 0 ? kinds : kinds.toReversed()).map((kind) => ({ kind, round })),
+  )
+    .flat()
+    .filter(({ kind }) => workload.only === undefined || workload.only === (baselines.has(kind) ? 'tsetcd' : kind))
+    .values();
+  const takeTurns = async () => {
+    for (const { kind, round } of turns) runs[kind][round] = await measure(name, workload, kind);
+  };
+  await Promise.all(Array.from({ length: workload.mostlyWaits ? Number(flags.jobs) : 1 }, takeTurns));
   results[name] = runs;
+  if (flags.json !== undefined) writeFileSync(flags.json, JSON.stringify(results, undefined, 1));
   console.log(`\n${name}`);
   for (const field of new Set(kinds.flatMap((k) => runs[k].flatMap((r) => Object.keys(r))))) {
     const valuesOf = (kind) => (runs[kind] ?? []).map((metrics) => metrics[field]);
@@ -117,7 +117,6 @@ for (const [name, workload] of Object.entries(workloads)) {
     const cells = [
       ...kinds.flatMap((kind) => formatCell(kind, valuesOf(kind))),
       ...formatCell('ratio', ratiosTo('etcd')),
-      ...formatMedianRound(valuesOf('etcd'), valuesOf('tsetcd')),
       ...[...baselines.keys()].flatMap((kind) => formatCell(`to ${kind}`, ratiosTo(kind))),
     ];
     if (cells.length > 0) console.log(`  ${field.padEnd(30)} ${cells.join('   ')}`);
@@ -127,4 +126,4 @@ if (Object.values(results).flatMap(Object.values).flat().length === 0) {
   console.error('nothing was measured: check the workload names (see test/bench/workloads.mjs), --kind and --rounds');
   process.exitCode = 1;
 }
-if (flags.json !== undefined) writeFileSync(flags.json, JSON.stringify(results, undefined, 1));
+for (const { lines } of formatTables(results)) console.log(`\n${lines.join('\n')}`);

@@ -1,5 +1,6 @@
 // Benchmarks the set-up that the manual recommends: three members, mutual TLS for clients and peers, authentication,
-// and a non-root user. The workloads run in order on the same members, so memory use is cumulative.
+// and a non-root user. The loads run in order on the same members, so memory use is cumulative. Only the large puts
+// get new members: in a virtual machine, their cost depends on how much memory a server has touched before.
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { connect, createSecureContext } from 'node:tls';
@@ -30,6 +31,15 @@ async function enableAuth(members) {
     await etcdctlAsRoot(members, members.endpoints, ...line.split(' '));
 }
 
+const loadsOnNewMembers = ['put-10kB', 'put-200kB'];
+
+async function replaceMembers(members) {
+  await members.stop('SIGKILL');
+  await members.dropData();
+  await members.start();
+  await enableAuth(members);
+}
+
 /** Runs etcd's load generator, which exits with status 0 even if requests fail. */
 async function benchmark(members, line) {
   const { out } = await tool('benchmark', [
@@ -51,7 +61,7 @@ async function repeat({ total, callers = 1 }, operation) {
     while (started < total) await operation(started++);
   };
   await Promise.all(Array.from({ length: callers }, loop));
-  return { rate: (1000 * total) / (performance.now() - begun) };
+  return { rate: (1000 * total) / (performance.now() - begun), operations: total };
 }
 
 function openConnections(members, total) {
@@ -69,8 +79,10 @@ function openConnections(members, total) {
 function loadsFor(members, count) {
   const first = members.members[0].url;
   const keys = '--key-size=16 --key-space-size=100000';
-  const calls = (conns, clients, total, line) => () =>
-    benchmark(members, `--conns=${conns} --clients=${clients} ${line} --total=${count(total)}`);
+  const calls = (conns, clients, total, line) => async () => ({
+    ...(await benchmark(members, `--conns=${conns} --clients=${clients} ${line} --total=${count(total)}`)),
+    operations: count(total),
+  });
   const commands =
     (total, endpoints, ...words) =>
     () =>
@@ -82,7 +94,7 @@ function loadsFor(members, count) {
       members,
       `${streams} --watched-key-total=1 --put-rate=0 --put-total=${count(puts)}`,
     );
-    return { rate };
+    return { rate, operations: conns * watchersEach * count(puts) };
   };
   return {
     idle: () => sleep(count(5000)),
@@ -100,14 +112,16 @@ function loadsFor(members, count) {
     lock: calls(10, 10, 400, 'stm --stm-locker=lock-client'),
     keepalive: calls(30, 300, 15_000, 'lease-keepalive'),
     watch: watch(10, 50, 600),
-    'put-10kB': calls(10, 50, 5000, `put ${keys} --val-size=10000`),
-    'put-200kB': calls(10, 10, 300, `put ${keys} --val-size=200000`),
     connect: () => openConnections(members, count(600)),
     login: commands(12, first, '--user=app:app-password', 'get', 'key'),
     snapshot: commands(1, first, 'snapshot', 'save', join(members.dir, 'snapshot.db')),
     hashkv: commands(1, members.endpoints, 'endpoint', 'hashkv'),
     'watch-stream': watch(1, 1000, 300),
     'watch-5000': watch(500, 10, 200),
+    'put-10kB': calls(10, 50, 5000, `put ${keys} --val-size=10000`),
+    'put-200kB': calls(10, 10, 300, `put ${keys} --val-size=200000`),
+    // A member frees memory after 20 to 25 s without work.
+    rest: () => sleep(count(30_000)),
   };
 }
 
@@ -140,9 +154,12 @@ export const secure = (count) => ({
     const unknown = wanted?.find((name) => !names.includes(name));
     if (unknown !== undefined) throw new Error(`unknown load "${unknown}"; choose from ${names.join(',')}`);
     const metrics = { failedLoads: 0 };
+    let isUsed = false;
     for (const name of wanted ?? names) {
-      const readCpu = countCpu(members);
       try {
+        if (loadsOnNewMembers.includes(name) && isUsed) await replaceMembers(members);
+        isUsed = true;
+        const readCpu = countCpu(members);
         const measured = {
           ...(await loads[name]()),
           ...readCpu(),

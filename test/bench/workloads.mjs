@@ -3,7 +3,7 @@ import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { sleep } from '../support/wait.mjs';
-import { authChange } from './auth-change.mjs';
+import { authChanges } from './auth-change.mjs';
 import { breadth } from './breadth/breadth.mjs';
 import { catchUp } from './catch-up.mjs';
 import { choresWorkload } from './chores.mjs';
@@ -196,7 +196,7 @@ export function workloadsFor(count) {
     'leader-change': leaderChange(count),
     secure: secure(count),
     'put-cost': putCost(count),
-    'auth-change': authChange(count),
+    ...authChanges(count),
     breadth: breadth(count),
     chores: choresWorkload(count),
     ...controlPlane(count),

@@ -1,6 +1,7 @@
 // Defines the faults that `npm run bench -- outages` injects. Member 0 is the leader when a fault begins.
 // Select faults by name or prefix: `npm run bench -- outages-hung outages-regions`.
 import { sleep } from '../../support/wait.mjs';
+import { outageRoundsMin } from '../tables.mjs';
 import { runIsolated } from './faulty-cluster.mjs';
 import { writeLargeValues } from './loads.mjs';
 
@@ -83,6 +84,8 @@ export const outages = Object.fromEntries(
     `outages-${name}`,
     {
       bare: true,
+      rounds: outageRoundsMin,
+      mostlyWaits: true,
       run: ({ kind, dir, members }) =>
         runIsolated(new URL('measure.mjs', import.meta.url), [name, kind, dir], members[0].program),
     },
