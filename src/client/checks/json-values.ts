@@ -1,6 +1,5 @@
 /** Writes values as JSON, and keeps or refuses what `JSON.parse` and `JSON.stringify` would lose. */
 import { type Bytes, keyDisplayName } from '../arguments.ts';
-import { copyDigits, hasSameValue, pairNumbers, tokenText } from './json-number-pairs.ts';
 import { describeType, typeTag } from './type-names.ts';
 
 const conversions: Readonly<Record<string, string>> = {
@@ -46,82 +45,52 @@ export function checkJsonValue(key: Bytes, value: unknown, what: string): void {
   });
 }
 
-const { isRawJSON } = JSON as JSON & { isRawJSON: (value: unknown) => value is { readonly rawJSON: string } };
+/** TypeScript's library does not declare access to JSON's source text yet. */
+const json = JSON as unknown as {
+  parse(text: string, reviver: (name: string, part: unknown, context: { source: string }) => unknown): unknown;
+  rawJSON(text: string): unknown;
+  isRawJSON(value: unknown): value is { readonly rawJSON: string };
+};
+
+/** JavaScript writes all other numbers, the short integers, as it read them. */
+const mayChangeDigits = /\d[.eE]|\d{16}|-0/;
+const stringOrNumber = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
 /**
  * Writes the result of an `updateJson` callback. A number with the same path and value as in `original` keeps its
  * digits, unless the callback chose them with `JSON.rawJSON`.
- * @throws TypeError
+ * @throws TypeError if a rounded number may have moved, since nothing shows which digits it had
  */
 export function formatUpdatedJson(key: Bytes, original: string, value: unknown): string {
   const text = formatJson(key, value, 'updateJson');
   if (!mayChangeDigits.test(original)) return text;
-  if (!mayHaveRawJson(value)) return restoreDigits(key, original, text);
-  // Hide the raw values in strings meanwhile.
-  let marker = 'raw:';
-  for (let i = 0; text.includes(marker); i++) marker = `raw${i}:`;
-  const raw: string[] = [];
-  const hidden = JSON.stringify(value, (_, part: unknown) =>
-    isRawJSON(part) ? `${marker}${raw.push(part.rawJSON) - 1}` : part,
+  const numbers = [...new Set(original.match(stringOrNumber))].filter((token) => !token.startsWith('"'));
+  if (!numbers.some(isRespelled)) return text;
+  const spellings = Map.groupBy(numbers, Number);
+  const root = json.parse(original, (_, part, { source }) =>
+    typeof part === 'number' && isRespelled(source) ? json.rawJSON(source) : part,
   );
-  return restoreDigits(key, original, hidden).replace(
-    new RegExp(`"${marker}(\\d+)"`, 'g'),
-    (_, i: string) => raw[Number(i)] ?? '',
-  );
-}
-
-/** Much faster than a replacer. */
-function mayHaveRawJson(value: unknown): boolean {
-  if (typeof value !== 'object' || value === null) return typeof value === 'bigint';
-  if ('toJSON' in value || 'rawJSON' in value) return true;
-  return (Array.isArray(value) ? value : Object.values(value)).some(mayHaveRawJson);
-}
-
-/** JavaScript writes all other numbers, the short integers, as it read them. */
-const mayChangeDigits = /\d[.eE]|\d{16}|-0/;
-/** Any 16 digits with one decimal point have eight in a row. Written out, the pattern is several times faster. */
-const eightDigits = /\d\d\d\d\d\d\d\d/;
-/** A double holds 15 digits exactly, unless the exponent is extreme. */
-const mayBeRounded = (text: string): boolean =>
-  (eightDigits.test(text) && /[\d.]{16}/.test(text)) || /\d[eE][+-]?\d\d\d/.test(text);
-
-function restoreDigits(key: Bytes, original: string, updated: string): string {
-  if (mayBeRounded(original)) checkRoundedNumbers(key, original, updated);
-  return copyDigits(Buffer.from(original), Buffer.from(updated));
-}
-
-/** @throws TypeError if a rounded number may have moved, since nothing shows which digits it had */
-function checkRoundedNumbers(key: Bytes, original: string, updated: string): void {
-  const numbers = listNumbers(original);
-  const rounded = new Map(
-    numbers.filter(isRounded).map((digits) => [Number(digits), { spellings: new Set<string>(), after: 0, kept: 0 }]),
-  );
-  if (rounded.size === 0) return;
-  const count = (digits: string, where: 'before' | 'after' | 'kept'): void => {
-    const uses = rounded.get(Number(digits));
-    if (uses === undefined) return;
-    if (where === 'before') uses.spellings.add(digits);
-    else uses[where]++;
-  };
-  for (const digits of numbers) count(digits, 'before');
-  for (const digits of listNumbers(updated)) count(digits, 'after');
-  pairNumbers(Buffer.from(original), Buffer.from(updated), (before, after) => {
-    if (hasSameValue(before, after)) count(tokenText(after), 'kept');
+  /** For each object or array that is being written, the one at the same path in `original`. */
+  const originals = new Map<unknown, Record<string, unknown> | undefined>();
+  return JSON.stringify(value, function (this: unknown, name, part: unknown) {
+    const old = originals.size === 0 ? root : originals.get(this)?.[name];
+    if (typeof part === 'object' && part !== null)
+      originals.set(part, Array.isArray(old) === Array.isArray(part) ? (old as Record<string, unknown>) : undefined);
+    if (typeof part !== 'number') return part;
+    const isKept = json.isRawJSON(old) && Number(old.rawJSON) === part;
+    const same = spellings.get(part);
+    if (same !== undefined && (!isKept || same.length > 1) && same.some(isRounded))
+      throw new TypeError(
+        `updateJson could change a number in ${keyDisplayName(key)} that JavaScript cannot hold exactly; store it as a string, or edit the text with update`,
+      );
+    return isKept ? old : part;
   });
-  if ([...rounded.values()].some(({ spellings, after, kept }) => after > (spellings.size > 1 ? 0 : kept)))
-    throw new TypeError(
-      `updateJson could change a number in ${keyDisplayName(key)} that JavaScript cannot hold exactly; store it as a string, or edit the text with update`,
-    );
 }
 
-const listNumbers = (text: string): string[] =>
-  text.match(/"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g)?.filter((token) => !token.startsWith('"')) ?? [];
+const isRespelled = (digits: string): boolean => String(Number(digits)) !== digits;
 
 const significantDigits = (digits: string): string =>
   /[1-9](?:\d*[1-9])?/.exec(digits.replace('.', '').replace(/e.*/i, ''))?.[0] ?? '';
 
-function isRounded(digits: string): boolean {
-  if (!mayBeRounded(digits)) return false;
-  const written = String(Number(digits));
-  return digits !== written && significantDigits(digits) !== significantDigits(written);
-}
+const isRounded = (digits: string): boolean =>
+  isRespelled(digits) && significantDigits(digits) !== significantDigits(String(Number(digits)));
