@@ -17,7 +17,7 @@ export { describeOrphanedChains } from './continuous/verify-chains.ts';
 export { planChainRetention } from './retention/chain-retention.ts';
 export { findChainsMissingManifest } from './continuous/chain.ts';
 export { findRecoveryWindows, formatRecoveryWindow } from './restore/recovery-windows.ts';
-export { verifyBackupContent } from './differential/backup-file.ts';
+export { verifyBackupContent } from './backup-file.ts';
 export { filterRemovableBackups } from './differential/full-backup.ts';
 export { rebuildManifest } from './rebuild-manifest.ts';
 export { expiredBackups, parseRetentionRules, expiredButUncoveredBackups } from './retention/retention.ts';

@@ -12,7 +12,7 @@ import {
 import type { BackupChainState } from './continuous/chain-state.ts';
 import { readChainStates } from './continuous/chain.ts';
 import { type DecryptionKeyRing, detectEncryptionKeyId } from './crypto/key-ring.ts';
-import { type DecryptedBackup, attachFullBackup } from './differential/backup-file.ts';
+import { type DecryptedBackup, attachFullBackup } from './backup-file.ts';
 import { hashBackupFile } from './take-backup.ts';
 import type { BackupStorage } from './storage/storage.ts';
 import { manifestListsAsContained, buildContainmentFields, deriveMarkerId } from './lineage/containment-proof.ts';

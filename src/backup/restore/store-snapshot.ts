@@ -8,7 +8,7 @@ import { readSnapshotFileLayout } from '../../server/offline/snapshot-file.ts';
 import { BoltReader } from '../../store/bbolt/bolt-reader.ts';
 import { BoltSnapshot } from '../../store/bbolt/bolt-snapshot.ts';
 import { BoltStore, type StoreContent } from '../../store/bbolt/bolt-store.ts';
-import { type DecryptedBackup, mergeBackupContent } from '../differential/backup-file.ts';
+import { type DecryptedBackup, mergeBackupContent } from '../backup-file.ts';
 
 /** Opens a backup as a store. */
 export const openSnapshotAsStore = (file: DecryptedBackup): StoreContent =>

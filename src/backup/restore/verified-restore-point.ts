@@ -10,7 +10,7 @@ import {
   openBackup,
   verifyAgainstManifest,
   verifyBackupContent,
-} from '../differential/backup-file.ts';
+} from '../backup-file.ts';
 import { type RestorePlan, RestoreGraph } from './restore-planner.ts';
 import { type RestorePoint, type RestoreSelection, openRestorePoint } from './restore-point.ts';
 import type { StorageContext } from '../storage-context.ts';

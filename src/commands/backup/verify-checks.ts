@@ -4,7 +4,7 @@ import { humanBytes } from '../../base/text/human-bytes.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { writeStderr } from '../process/output.ts';
 import { type Manifest, readBackupCatalog, readManifestByName, wasBackupRemoved } from '../../backup/catalog.ts';
-import { FullBackupCache, attachFullBackup } from '../../backup/differential/backup-file.ts';
+import { FullBackupCache, attachFullBackup } from '../../backup/backup-file.ts';
 import type { DecryptFlags } from './key-flags.ts';
 import { loadDecryptionKeyRing } from './load-keys.ts';
 import type { BackupContext, BackupSelectionFlags } from './open-storage.ts';

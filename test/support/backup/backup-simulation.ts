@@ -12,7 +12,7 @@ import {
   readManifestByName,
 } from '../../../src/backup/catalog.ts';
 import * as backups from '../../../src/backup/backups.ts';
-import type { DecryptedBackup } from '../../../src/backup/differential/backup-file.ts';
+import type { DecryptedBackup } from '../../../src/backup/backup-file.ts';
 import { DifferentialBackup, encodeDifferentialHeader } from '../../../src/backup/differential/differential-backup.ts';
 import { RetainedRowSet } from '../../../src/backup/differential/retained-rows.ts';
 import { groupSegmentsByChain, contiguousSegmentsAfter } from '../../../src/backup/continuous/chain.ts';

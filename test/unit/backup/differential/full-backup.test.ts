@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import * as backups from '../../../../src/backup/backups.ts';
 import type { Manifest } from '../../../../src/backup/catalog.ts';
-import type { DecryptedBackup } from '../../../../src/backup/differential/backup-file.ts';
+import type { DecryptedBackup } from '../../../../src/backup/backup-file.ts';
 import { encodeDifferentialHeader } from '../../../../src/backup/differential/differential-backup.ts';
 import { RetainedRowSet } from '../../../../src/backup/differential/retained-rows.ts';
 import { filterRemovableBackups, chooseBaseFullBackup } from '../../../../src/backup/differential/full-backup.ts';

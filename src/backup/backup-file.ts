@@ -1,17 +1,17 @@
 /** Opens full and differential backups for reading. */
-import type { DiskFile } from '../../base/disk.ts';
-import type { BackendBuilder } from '../../store/backend.ts';
-import type { StoreContent } from '../../store/bbolt/bolt-store.ts';
-import { BackupError } from '../backup-error.ts';
-import type { Manifest } from '../catalog.ts';
-import type { DecryptionKeyRing } from '../crypto/key-ring.ts';
-import { hashBackupFile } from '../take-backup.ts';
-import type { BackupStorage } from '../storage/storage.ts';
-import { withDisplayPath } from '../file-overlay.ts';
-import { DifferentialBackup, type FullBackupRef } from './differential-backup.ts';
-import { RetainedRowSet, TooManyRetainedRowsError } from './retained-rows.ts';
-import type { OfflineTools } from '../offline-tools.ts';
-import { OfflineToolError } from '../../server/offline/errors.ts';
+import type { DiskFile } from '../base/disk.ts';
+import type { BackendBuilder } from '../store/backend.ts';
+import type { StoreContent } from '../store/bbolt/bolt-store.ts';
+import { BackupError } from './backup-error.ts';
+import type { Manifest } from './catalog.ts';
+import type { DecryptionKeyRing } from './crypto/key-ring.ts';
+import { hashBackupFile } from './take-backup.ts';
+import type { BackupStorage } from './storage/storage.ts';
+import { withDisplayPath } from './file-overlay.ts';
+import { DifferentialBackup, type FullBackupRef } from './differential/differential-backup.ts';
+import { RetainedRowSet, TooManyRetainedRowsError } from './differential/retained-rows.ts';
+import type { OfflineTools } from './offline-tools.ts';
+import { OfflineToolError } from '../server/offline/errors.ts';
 
 /**
  * A backup after decryption. Reading it always yields a full snapshot: for a differential backup, the snapshot of the
