@@ -10,7 +10,7 @@ import type { Client } from '../../src/client/client.ts';
 import { CommandInvocation } from '../../src/commands/cli/invocation.ts';
 import { runProgram } from '../../src/commands/control.ts';
 import type { EmbeddedMember, StartMemberOptions } from '../../src/server/embed.ts';
-import { stdin } from '../../src/commands/process/output.ts';
+import { stdin } from '../../src/commands/process/input.ts';
 import { atFileEnd, atTestEnd } from './teardown.ts';
 import { parseFailure, jsonErrors, type Failure } from './error-reason.ts';
 import { freePorts, type RunResult } from './member.ts';

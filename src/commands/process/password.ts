@@ -6,7 +6,8 @@ import { isatty } from 'node:tty';
 import { raiseSignal } from '../../host/platform/signals.ts';
 import { openTerminalInput } from '../../host/platform/terminal.ts';
 import { canceledError, CommandError, ExitCode } from './exit.ts';
-import { announceOutput, writeStderr, stdin, writeStdout } from './output.ts';
+import { stdin } from './input.ts';
+import { announceOutput, writeStderr, writeStdout } from './output.ts';
 import { currentCancellation } from './signals.ts';
 
 const interrupt = '\x03';

@@ -1,7 +1,8 @@
 import { CommandError, ExitCode, exitCodeFor } from '../process/exit.ts';
 import { CommandInvocation, type CliProgram, type EnclosingShell } from '../cli/invocation.ts';
 import type { LineCompleter, LineEditorInput } from '../cli/terminal/line-editor.ts';
-import { writeStderr, stdin, writeStdout, writeWarning } from '../process/output.ts';
+import { stdin } from '../process/input.ts';
+import { writeStderr, writeStdout, writeWarning } from '../process/output.ts';
 import { runCommandTree } from '../cli/run.ts';
 import { removeSignalHandlers, wasInterrupted, wasTerminated } from '../process/signals.ts';
 import { defineCommand } from '../cli/spec.ts';

@@ -9,7 +9,7 @@ import { Client } from '../../../client/client.ts';
 import type { ClientOptions } from '../../../client/options.ts';
 import { userFromTokenOrCert } from '../../../client/certified-user.ts';
 import { canPromptOnTerminal } from '../../../host/platform/terminal.ts';
-import { stdin } from '../../process/output.ts';
+import { stdin } from '../../process/input.ts';
 import { askPasswordOnTerminal } from '../../process/password.ts';
 import type { ParsedFlags } from '../flags/flags.ts';
 
