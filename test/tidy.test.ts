@@ -21,151 +21,30 @@ const pages = readdirSync(top)
   .filter((f) => f.endsWith('.md'));
 const text = new Map(files.map((f) => [f, readFileSync(join(src, f), 'utf8')]));
 
-/** The modules, by directory. A file belongs to the module with the longest matching path. */
-const modules = [
-  'base',
-  'raft',
-  'store',
-  'api',
-  'wire',
-  'client',
-  'decode',
-  'template',
-  'bulk',
-  'sidecar',
-  'backup',
-  'ops',
-  'console',
-  'console/page',
-  'host',
-  'host/platform',
-  'commands',
-  'server/config',
-  'server/wal',
-  'server/snap',
-  'server/mvcc',
-  'server/lease',
-  'server/auth',
-  'server/membership',
-  'server/alarm',
-  'server/txn',
-  'server/apply',
-  'server/consensus',
-  'server/fencing',
-  'server/peer',
-  'server/services',
-  'server/http',
-  'server/bootstrap',
-  'server/maintenance',
-  'server/offline',
-  'server/proxy',
-  'server/observe',
-  'server/times',
-  'server/start',
-] as const;
-type Module = (typeof modules)[number] | 'entry' | 'server';
+/** The rows of the table of modules in ARCHITECTURE.md. */
+const rows = [
+  ...readFileSync(join(top, 'ARCHITECTURE.md'), 'utf8').matchAll(
+    /^\| `src\/([^`{]*)(?:\{(.*?)\})?` \|.*\| ?([^|]*?) \|$/gm,
+  ),
+].map(([, path, choices = '', names]) => ({
+  modules: choices.split(',').map((choice) => path + choice),
+  names: names.split(', ').filter(Boolean),
+}));
+const modules = rows.flatMap((row) => row.modules);
+const isWithin = (path: string, module: string): boolean => `${path}/`.startsWith(`${module}/`);
 
-function moduleOf(file: string): Module {
-  let best: Module = file.startsWith('server/') ? 'server' : 'entry';
-  let length = 0;
-  for (const r of modules)
-    if (file.startsWith(`${r}/`) && r.length > length) {
-      best = r;
-      length = r.length;
-    }
-  return best;
+/** A file belongs to the module with the longest matching path. */
+const moduleOf = (file: string): string =>
+  modules.filter((module) => isWithin(file, module)).sort((a, b) => b.length - a.length)[0];
+
+const standsFor = (name: string, module: string): boolean =>
+  name === module || name === 'any' || (name === 'server' && isWithin(module, name));
+
+function mayImport(from: string, to: string): boolean {
+  const row = rows.find((one) => one.modules.includes(from))!;
+  const isNamed = ['base', ...row.modules].includes(to) || row.names.some((name) => standsFor(name, to));
+  return isNamed && modules.indexOf(to) <= modules.indexOf(from);
 }
-
-const state: readonly Module[] = ['server/lease', 'server/auth', 'server/membership', 'server/alarm'];
-const belowConsensus: readonly Module[] = [
-  'base',
-  'raft',
-  'api',
-  'store',
-  'server/config',
-  'server/wal',
-  'server/snap',
-  'server/mvcc',
-  ...state,
-  'server/txn',
-  'server/apply',
-];
-/**
- * The other modules that each module may import. Unlisted modules (the entry point, the server's start-up and the
- * commands) may import anything.
- */
-const allowed: Partial<Record<Module, readonly Module[]>> = {
-  base: [],
-  raft: ['base'],
-  api: ['base', 'raft'],
-  store: ['base', 'raft', 'api'],
-  wire: ['base', 'api', 'host/platform'],
-  client: ['base', 'api', 'wire', 'host/platform'],
-  decode: ['base', 'api'],
-  template: ['base', 'api', 'decode'],
-  bulk: ['base', 'api', 'wire', 'client', 'decode', 'host', 'host/platform'],
-  sidecar: ['base', 'api', 'client', 'host/platform'],
-  ops: [
-    'base',
-    'api',
-    'wire',
-    'client',
-    'bulk',
-    'host',
-    'host/platform',
-    'server',
-    ...modules.filter((m) => m.startsWith('server/')),
-  ],
-  backup: [
-    'base',
-    'api',
-    'wire',
-    'client',
-    'store',
-    'host',
-    'host/platform',
-    'ops',
-    'server',
-    'server/offline',
-    'server/mvcc',
-  ],
-  console: ['base', 'api', 'wire', 'client', 'decode', 'bulk'],
-  // Browser code needs only the console server's protocol, the text formatting and the prefix rule.
-  'console/page': ['base', 'console', 'decode'],
-  host: ['base', 'host/platform'],
-  'host/platform': ['base'],
-  'server/config': ['base'],
-  'server/wal': ['base', 'raft', 'api', 'store'],
-  'server/snap': ['base', 'raft', 'api', 'store', 'server/wal'],
-  'server/mvcc': ['base', 'api', 'store'],
-  'server/lease': ['base', 'api', 'store'],
-  // The auth store reads credentials from gRPC metadata, for which it imports only types from `wire`.
-  'server/auth': ['base', 'api', 'store', 'wire'],
-  'server/membership': ['base', 'api', 'raft', 'store'],
-  'server/alarm': ['base', 'api', 'store'],
-  'server/txn': ['base', 'api', 'store', 'server/mvcc', ...state],
-  'server/apply': ['base', 'raft', 'api', 'store', 'server/mvcc', ...state, 'server/txn'],
-  'server/consensus': [...belowConsensus],
-  'server/fencing': ['server/consensus', 'server/maintenance', ...belowConsensus],
-  'server/peer': [
-    'server/consensus',
-    'server/fencing',
-    'host/platform',
-    'wire',
-    'api',
-    'base',
-    'raft',
-    ...belowConsensus,
-  ],
-  'server/observe': ['server/consensus', 'server/times', 'wire', ...belowConsensus],
-  'server/times': ['server/consensus', 'server/observe', 'wire', ...belowConsensus],
-  'server/services': ['server/consensus', 'server/observe', 'server/times', 'wire', 'client', ...belowConsensus],
-  'server/http': ['server/consensus', 'host/platform', 'wire', ...belowConsensus],
-  'server/bootstrap': ['server/consensus', 'server/fencing', ...belowConsensus],
-  'server/maintenance': ['server/consensus', ...belowConsensus],
-  'server/offline': ['server/bootstrap', 'server/fencing', ...belowConsensus],
-  'server/proxy': ['client', 'wire', 'api', 'base', 'server/mvcc', 'server/services', 'server/http', 'server/config'],
-};
 
 /**
  * The directories of `src/commands`, and the sibling directories that each may import. The first three are shared
@@ -222,15 +101,9 @@ function findCycles(graph: ReadonlyMap<string, readonly string[]>): string[][] {
 const filesPerDirectoryMax = 40;
 
 /** Modules that may use time, randomness, files, sockets and the process only through injected dependencies. */
-const core: readonly Module[] = [
-  'raft',
-  'base',
-  'api',
-  ...belowConsensus,
-  'server/consensus',
-  'server/fencing',
-  'server/bootstrap',
-  'server/maintenance',
+const core = [
+  ...['base', 'raft', 'api', 'store'],
+  ...modules.slice(modules.indexOf('server/mvcc'), modules.indexOf('server/offline')),
 ];
 describe.each(Object.entries(tidyPatterns))('the rule %s', (rule, { patterns }) => {
   it.each(patterns)('catches with %s the bad example %j', (pattern, example) => {
@@ -270,17 +143,29 @@ describe('tidy', () => {
     expect(toConsole.map((i) => i.from)).toEqual(['server/embed.ts']);
   });
 
-  it('modules import only the modules that the architecture allows', () => {
-    const wrong: string[] = [];
-    for (const i of imports) {
-      if (!i.to.startsWith('.') || i.to.endsWith('/package.json')) continue;
-      const from = moduleOf(i.from);
-      const to = moduleOf(resolveLocal(i));
-      const may = allowed[from];
-      if (from === to || may === undefined || may.includes(to)) continue;
-      wrong.push(`${i.from} (${from}) imports ${resolveLocal(i)} (${to})`);
-    }
-    expect(wrong).toEqual([]);
+  const moduleImports = imports
+    .filter((i) => i.to.startsWith('.') && !i.to.endsWith('/package.json'))
+    .map((i) => ({ file: i.from, from: moduleOf(i.from), to: moduleOf(resolveLocal(i)) }));
+
+  it("every source file is in a module of ARCHITECTURE.md's table, and every module has a file", () => {
+    expect(new Set(files.map(moduleOf))).toEqual(new Set(modules));
+  });
+
+  it("modules import only what ARCHITECTURE.md's table allows", () => {
+    expect(moduleImports.filter(({ from, to }) => !mayImport(from, to))).toEqual([]);
+    expect(mayImport('client', 'store')).toBe(false);
+    expect(mayImport('server/apply', 'server/consensus')).toBe(false);
+  });
+
+  it("ARCHITECTURE.md's table names no import that the source lacks", () => {
+    const isUsed = (row, name) =>
+      moduleImports.some(
+        ({ from, to }) => row.modules.includes(from) && !row.modules.includes(to) && standsFor(name, to),
+      );
+    const unused = rows.flatMap((row) =>
+      row.names.filter((name) => !isUsed(row, name)).map((name) => `${row.modules}: ${name}`),
+    );
+    expect(unused).toEqual([]);
   });
 
   it("imports form no cycle, type imports included, except among raft's roles", () => {
@@ -363,7 +248,7 @@ describe('tidy', () => {
   });
 
   it('each library is imported only by the modules that own it', () => {
-    const owner: Record<string, readonly Module[]> = {
+    const owner: Record<string, readonly string[]> = {
       '@grpc/grpc-js': ['wire'],
       'node:http2': ['wire', 'server/http', 'client'],
       protobufjs: ['api', 'decode'],

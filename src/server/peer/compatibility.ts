@@ -1,6 +1,6 @@
 /**
  * The headers by which members identify themselves, and the check whether they may talk to each
- * other. Source: peer-protocol.md "Compatibility check".
+ * other.
  */
 import { compareMinorVersions } from '../../base/version.ts';
 import type { MemberId } from '../../raft/types.ts';

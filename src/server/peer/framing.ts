@@ -13,7 +13,7 @@
  * `01 0000000000000000 0000000000000007` is a MsgApp of term 3, logTerm 3, index 7, without
  * entries, commit 7.
  *
- * Source: peer-protocol.md.
+ * Source: etcd server/etcdserver/api/rafthttp.
  */
 import { EntryCodec, MessageCodec } from '../../api/gen/raftpb.ts';
 import { ProtoWriter } from '../../api/proto-io.ts';
