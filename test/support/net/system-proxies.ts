@@ -97,13 +97,23 @@ export function startHttp10Proxy(upstream: string): Promise<RunningProxy> {
   return startProgram('nginx', (dir, port) => formatNginxConfig(dir, `listen 127.0.0.1:${port}; ${location}`));
 }
 
+/**
+ * Starts nginx with TLS and otherwise its defaults: it replaces `Host`, and forwards no WebSockets.
+ * @param server  the `location` blocks
+ */
+export function startTlsProxy(port: number, { cert, key }: { cert: string; key: string }, server: string) {
+  const listen = `listen 127.0.0.1:${port} ssl; ssl_certificate ${cert}; ssl_certificate_key ${key};`;
+  return startProgram('nginx', (dir) => formatNginxConfig(dir, `${listen} proxy_http_version 1.1; ${server}`), port);
+}
+
 /** @throws with the program's error output if it ends at once */
 async function startProgram(
   kind: SystemProxyKind,
   formatConfig: (dir: string, port: number) => string,
+  chosenPort?: number,
 ): Promise<RunningProxy> {
   const temp = scratch();
-  const [port = 0] = await freePorts(1);
+  const port = chosenPort ?? (await freePorts(1))[0]!;
   const file = join(temp.dir, 'proxy.conf');
   writeFileSync(file, formatConfig(temp.dir, port));
   const child = spawn(kind, programs[kind].args(file), { stdio: ['ignore', 'ignore', 'pipe'] });
