@@ -4,6 +4,10 @@ import { createTestFinder, listImports } from './nearest-tests.mjs';
 const isTest = (path) => /^test\/.*\.test\.ts$/.test(path);
 const isSystemTest = (path) => path.startsWith('test/system/');
 
+/** These compare the generated man pages, command reference and summaries with the commands and flags. */
+const helpTests = ['test/integration/commands/man.test.ts', 'test/integration/commands/command-tree.test.ts'];
+const mayOutdateHelp = (path) => /^(src\/(commands|server\/config)\/.*\.ts$|man\/|docs\/commands\/)/.test(path);
+
 /**
  * @param changed  paths relative to the project, deleted ones included
  * @param tests  the paths of all test files
@@ -23,6 +27,7 @@ export function planQuickCheck({ changed, tests, sources, read }) {
   const selected = new Set([
     ...present.filter((path) => isTest(path) && !isSystemTest(path)),
     ...changed.flatMap(findTests),
+    ...(changed.some(mayOutdateHelp) ? helpTests.filter((path) => tests.includes(path)) : []),
   ]);
   return {
     present,

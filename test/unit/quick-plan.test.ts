@@ -46,6 +46,17 @@ describe('the quick check', () => {
     expect(plan(source)).toMatchObject({ tests: [test], untested: [] });
   });
 
+  it.each([
+    ['src/commands/du.ts', true],
+    ['src/server/config/flag-table.ts', true],
+    ['man/tsetcd-du.1', true],
+    ['src/lease/lessor.ts', false],
+  ])('after a change of %s, checks the man pages: %s', (path, expected) => {
+    const man = 'test/integration/commands/man.test.ts';
+    const chosen = planQuickCheck({ changed: [path], tests: [...tests, man], sources, read: (name) => files[name] });
+    expect(chosen.tests.includes(man)).toBe(expected);
+  });
+
   it('runs a changed test, and only names a changed system test', () => {
     expect(plan('test/unit/lease/lessors.test.ts', 'test/system/drill.test.ts')).toMatchObject({
       tests: ['test/unit/lease/lessors.test.ts'],

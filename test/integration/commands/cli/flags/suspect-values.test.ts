@@ -3,8 +3,8 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
-import { CliFixture } from '../../../support/command-line.ts';
-import { scratch } from '../../../support/scratch.ts';
+import { CliFixture } from '../../../../support/command-line.ts';
+import { scratch } from '../../../../support/scratch.ts';
 
 let cli: CliFixture;
 const { dir } = scratch();

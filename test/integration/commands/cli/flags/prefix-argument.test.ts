@@ -2,13 +2,13 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { tsetcdOnlyGlobalFlags } from '../../../../src/commands/cli/flags/globals.ts';
-import type { CommandSpec } from '../../../../src/commands/cli/spec.ts';
-import { loadRootCommand } from '../../../../src/commands/command-table.ts';
-import { etcdutlRootCommand } from '../../../../src/commands/util-commands.ts';
-import { CliFixture } from '../../../support/command-line.ts';
-import { exitsWith } from '../../../support/error-reason.ts';
-import { scratch } from '../../../support/scratch.ts';
+import { tsetcdOnlyGlobalFlags } from '../../../../../src/commands/cli/flags/globals.ts';
+import type { CommandSpec } from '../../../../../src/commands/cli/spec.ts';
+import { loadRootCommand } from '../../../../../src/commands/command-table.ts';
+import { etcdutlRootCommand } from '../../../../../src/commands/util-commands.ts';
+import { CliFixture } from '../../../../support/command-line.ts';
+import { exitsWith } from '../../../../support/error-reason.ts';
+import { scratch } from '../../../../support/scratch.ts';
 
 interface Command {
   readonly name: string;

@@ -1,6 +1,6 @@
 import { beforeAll, expect, it } from 'vitest';
-import { CliFixture } from '../../../support/command-line.ts';
-import { exitsWith } from '../../../support/error-reason.ts';
+import { CliFixture } from '../../../../support/command-line.ts';
+import { exitsWith } from '../../../../support/error-reason.ts';
 
 let cli: CliFixture;
 beforeAll(async () => {
