@@ -16,7 +16,7 @@ export interface SkipOptions extends LeasedKeyOptions {
   /** Treats a key that may be an election's as a lock's. */
   readonly sparesElections?: boolean;
   /** Called for a key that is not skipped, although it may be an election's. */
-  readonly onMaybeLock?: (note: 'maybeLock') => void;
+  readonly onMaybeLock?: (note: 'maybeLock', key: Uint8Array) => void;
 }
 
 export interface TouchedKey {
@@ -34,6 +34,6 @@ export function findSkipReason({ key, stored, inFile }: TouchedKey, options: Ski
   const notes = [...versions, inFile].map((kv) => kv && classifyLockKey(kv));
   if (notes.includes('lock') || (options.sparesElections === true && versions.some(isLockKey))) return 'lock';
   if (options.includeLeased !== true && versions.some(({ lease }) => lease !== 0n)) return 'leased';
-  if (notes.includes('maybeLock')) options.onMaybeLock?.('maybeLock');
+  if (notes.includes('maybeLock')) options.onMaybeLock?.('maybeLock', key);
   return undefined;
 }

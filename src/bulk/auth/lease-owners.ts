@@ -7,7 +7,7 @@ import { Auth, Lease } from '../../api/gen/methods.ts';
 import { Code, RpcError } from '../../api/status.ts';
 import { compareBytes, equalBytes, isUnboundedRangeEnd } from '../../base/bytes.ts';
 import { mapWithConcurrency } from '../map-concurrently.ts';
-import type { RpcCaller } from '../txn-splitter.ts';
+import { type RpcCaller, toOptionalCaller } from '../txn-splitter.ts';
 
 const callsMax = 8;
 
@@ -44,7 +44,7 @@ export class LeaseOwnerCheck {
   readonly #renewers = new Map<bigint, readonly LimitedUser[] | undefined>();
 
   constructor(caller: RpcCaller) {
-    this.#caller = caller;
+    this.#caller = toOptionalCaller(caller);
   }
 
   async assess(lease: bigint, key: Uint8Array): Promise<LeaseRisk> {

@@ -45,10 +45,10 @@ async function post(method: string, params: unknown): Promise<string> {
   return (await web.post(method, params, { authorization: `Bearer ${web.served.invite(access)}` })).text;
 }
 async function runBatch(batch: KeyBatchOperation): Promise<string> {
-  const { revision, notes, warnings, error } = JSON.parse(await post('plan', batch));
+  const { revision, notes, warnings, skippedKeys, error } = JSON.parse(await post('plan', batch));
   if (error !== undefined) return error;
   await post('carryOut', { batch, revision });
-  return JSON.stringify([notes, warnings]);
+  return JSON.stringify([notes, warnings, skippedKeys]);
 }
 const transfer = (what: 'copy' | 'move', from: string, to: string): Promise<string> =>
   runBatch({ what, from, to, one: false, overwrite: true, includeLeased: true });
@@ -105,7 +105,9 @@ describe('a key that is named after its lease', () => {
 
   it.each(Object.entries(copying))('is copied with a warning by %s if it has a value', async (_, route) => {
     await hold('host-1');
-    expect(await route()).toMatch(/may belong to an election|"maybeLock":1/);
+    const said = await route();
+    expect(said).toMatch(/may belong to an election|"maybeLock":1/);
+    expect(said).toContain(`/${lease.toString(16)}`);
     expect(await cli.pairs('b/')).toMatchObject({ [keyIn('b/')]: 'host-1' });
   });
 
