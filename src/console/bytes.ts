@@ -78,6 +78,20 @@ export function toAccessRange({ key, rangeEnd }: WireRange): AccessRange {
 export const exclusiveEnd = ({ key, rangeEnd }: WireRange): Uint8Array =>
   rangeEnd.length === 0 ? keyAfter(key) : rangeEnd;
 
+/** Whether the granted ranges together cover the wanted one. Permissions of several roles add up. */
+export function rangesCover(granted: readonly WireRange[], wanted: WireRange): boolean {
+  const end = exclusiveEnd(wanted);
+  let reached = wanted.key;
+  for (const range of [...granted].sort((a, b) => compareBytes(a.key, b.key))) {
+    if (compareBytes(range.key, reached) > 0) return false;
+    const to = exclusiveEnd(range);
+    if (isUnboundedRangeEnd(range.rangeEnd)) return true;
+    if (compareBytes(to, reached) > 0) reached = to;
+    if (!isUnboundedRangeEnd(wanted.rangeEnd) && compareBytes(reached, end) >= 0) return true;
+  }
+  return false;
+}
+
 /**
  * Merges ranges into sorted, non-overlapping ones. A user may select both a prefix and a key under it, and several
  * roles may grant the same keys.

@@ -14,6 +14,7 @@ import { emptyBytes, keyAfter } from '../base/bytes.ts';
 import { findEtcdErrorName } from '../bulk/txn-splitter.ts';
 import { clusterCallTimeoutMs, type ClusterAccess } from './access.ts';
 import { BadRequest, idToHex, parseWireRange, toAccessRange, type WireRange } from './bytes.ts';
+import { isKnownUnreadable } from './known-permissions.ts';
 import type { AccessRange } from './protocol.ts';
 
 /** Timeout of the status call while a page loads, ms. Members answer it immediately, even without a leader. */
@@ -62,10 +63,10 @@ export async function createStoreIdentityProof(
   before: string,
   signal: AbortSignal,
 ): Promise<StoreIdentityProof> {
-  if (before !== '') {
-    // First try to hash the same key range as in the previous proof. This may fail if the user has lost permission to
-    // read these keys, or if their values have grown.
-    const same = await prove(access, parseProof(before.split('/')[1] ?? ''), signal).catch(() => undefined);
+  const earlier = before === '' ? undefined : parseProof(before.split('/')[1] ?? '');
+  if (earlier !== undefined && !isKnownUnreadable(access, parseWireRange(earlier.range))) {
+    // First try to hash the same key range as in the previous proof. This may fail if its values have grown.
+    const same = await prove(access, earlier, signal).catch(() => undefined);
     // Keep the previous proof's key range if it still has at least half as many keys as a proof can hash.
     if (same !== undefined && same.keys >= provingKeys / 2) return same;
   }
@@ -181,14 +182,15 @@ interface HistoryComparison {
  * if that revision is compacted, or the user may no longer read these keys.
  */
 async function compareHistory(
-  { client }: ClusterAccess,
+  access: ClusterAccess,
   proof: Proof,
   signal: AbortSignal,
 ): Promise<HistoryComparison | undefined> {
   const { revision, keysOnly, hash } = proof;
   const request = { ...parseWireRange(proof.range), revision, keysOnly, limit: provingKeys };
+  if (isKnownUnreadable(access, request)) return undefined;
   const read = async (serializable: boolean): Promise<HistoryComparison> => {
-    const { kvs, header } = await client.call(
+    const { kvs, header } = await access.client.call(
       KV.range,
       { ...request, serializable },
       { timeoutMs: clusterCallTimeoutMs, signal },

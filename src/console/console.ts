@@ -8,13 +8,10 @@
  */
 import { createHash, randomBytes } from 'node:crypto';
 import { isIP } from 'node:net';
-import { Code, errors, RpcError } from '../api/status.ts';
 import type { Clock } from '../base/clock.ts';
 import type { Log } from '../base/log.ts';
-import { OperationError } from '../base/operation-error.ts';
 import { utf8Text } from '../base/bytes.ts';
 import type { Client } from '../client/client.ts';
-import { etcdErrorName, WatchCanceledError } from '../client/errors.ts';
 import {
   type HttpHandler,
   type HttpRequest,
@@ -27,6 +24,7 @@ import { type ClusterAccess, clusterCallTimeoutMs, type LoginCredentials } from 
 import { detectClusterProblem, inheritEndpoints } from './methods/cluster-health.ts';
 import { BadRequest } from './bytes.ts';
 import { DownloadTickets } from './downloads.ts';
+import { errorToFailure } from './failures.ts';
 import { parseHostHeader, isForwardedByProxy, waitForResponseDrain } from './http.ts';
 import { LoginVerifier } from './login-verifier.ts';
 import { BatchRunScheduler } from './batch-runs.ts';
@@ -46,11 +44,12 @@ import { handleCountKeys, handleListPrefix } from './methods/prefixes.ts';
 import { handleKeyHistory } from './methods/history.ts';
 import { handleGetKey, handleLeaseTtl, handleSaveKey, handleSetExpiry, handleMayReuseLease } from './methods/keys.ts';
 import { handleKeyRowDetails, handleKeyRows } from './methods/key-rows.ts';
-import { handleListLeases, handleListLocks } from './methods/leases.ts';
+import { handleGetLease, handleListLeases, handleListLocks } from './methods/leases.ts';
 import { handleAdminOperation } from './methods/operations.ts';
 import type { ConsoleRequest } from './methods/request.ts';
 import { handleSearch } from './methods/search.ts';
-import { handleCheckPermission, handleListUsers, resolveUserPermissions } from './methods/users.ts';
+import { resolveUserPermissions } from './methods/permissions.ts';
+import { handleCheckPermission, handleListUsers } from './methods/users.ts';
 import { handleDecodeValue, handleListProtoTypes } from './methods/values.ts';
 import {
   type ConsoleContext,
@@ -59,13 +58,12 @@ import {
   clusterIdentityHeader,
   type ConsoleErrorResponse,
   type ConsoleMethodName,
-  unknownOutcomeSuffix,
   consoleRequestBytesMax,
   sessionTokenHeader,
   mutatingMethods,
 } from './protocol.ts';
 import { isConnectedToOtherCluster, ClusterMismatchError, fetchConnectedClusterId } from './cluster-identity.ts';
-import { ConsoleSessionStore } from './sessions.ts';
+import { type ConsoleSession, ConsoleSessionStore } from './sessions.ts';
 import { handleCheckOperation } from './methods/operation-checks.ts';
 import { handleLargestPrefixes } from './methods/space.ts';
 
@@ -108,6 +106,14 @@ export interface ConsoleOptions {
   readonly context?: ConsoleContext | undefined;
 }
 
+/** A request of a visitor who may use the console. */
+interface AdmittedCall extends Pick<ConsoleRequest, 'access' | 'signal'> {
+  readonly name: string;
+  readonly ask: object;
+  /** Undefined for a visitor without a session. */
+  readonly sessionEnd: AbortSignal | undefined;
+}
+
 type Method<M extends ConsoleMethodName> = (question: ConsoleRequest<M>) => Promise<ConsoleResponse<M> | undefined>;
 
 const methods: { readonly [M in Exclude<ConsoleMethodName, 'me' | 'ticket'>]: Method<M> } = {
@@ -137,6 +143,7 @@ const methods: { readonly [M in Exclude<ConsoleMethodName, 'me' | 'ticket'>]: Me
   cluster: handleClusterState,
   figures: handleMetrics,
   leases: handleListLeases,
+  lease: handleGetLease,
   locks: handleListLocks,
   users: handleListUsers,
   may: handleCheckPermission,
@@ -165,7 +172,7 @@ export class WebConsole {
   readonly #downloads: DownloadTickets;
   readonly #pageHeaders: Readonly<Record<string, string>>;
   readonly #runs = new BatchRunScheduler();
-  readonly #once = new Map<string, { readonly access: ClusterAccess; readonly untilMs: number }>();
+  readonly #once = new Map<string, { readonly token: string; readonly untilMs: number }>();
   #inFlight = 0;
 
   constructor(options: ConsoleOptions) {
@@ -179,18 +186,18 @@ export class WebConsole {
     this.#pageHeaders = pageHeaders(options.page);
   }
 
-  /** Creates a token that opens the console without a login. It stays valid until the console stops. */
+  /** Creates a token that opens the console without a login. It stays valid until a logout, or until the console stops. */
   invite(access: ClusterAccess): string {
     return this.#sessions.add(access, { lasting: true });
   }
 
   /**
-   * Creates an invitation: a secret that the page exchanges for a session token. It is short-lived and single-use,
-   * because other users of the machine can see the command line that opens the browser.
+   * Creates an invitation: a secret that the page exchanges for `token`. It is short-lived and single-use, because
+   * other users of the machine can see the command line that opens the browser.
    */
-  inviteOnce(access: ClusterAccess): string {
+  inviteOnce(token: string): string {
     const secret = randomBytes(24).toString('base64url');
-    this.#once.set(secret, { access, untilMs: this.#options.clock.mono() + invitationTtlMs });
+    this.#once.set(secret, { token, untilMs: this.#options.clock.mono() + invitationTtlMs });
     return secret;
   }
 
@@ -298,7 +305,7 @@ export class WebConsole {
     body: Uint8Array,
     request: HttpRequest,
     response: HttpResponse,
-    signal: AbortSignal,
+    disconnected: AbortSignal,
   ): Promise<void> {
     if (!/^application\/json\b/.test(request.headers.get('content-type') ?? ''))
       throw new BadRequest('the request is not valid JSON');
@@ -314,19 +321,31 @@ export class WebConsole {
     const token = tokenFromHeaders(request);
     if (name === 'login') return this.#login(ask as Partial<LoginCredentials>, request, response);
     if (name === 'enter') return this.#redeemInvitation(ask as { readonly once?: unknown }, response);
-    const access = (await this.#accessForToken(token)) ?? this.#guest(request);
+    const session = await this.#findSession(token);
+    const access = session?.access ?? this.#guest(request);
     if (access === undefined) return this.#refuseUnauthenticated(response);
     if (name === 'logout') {
       this.#sessions.remove(token);
       return succeed(response, {});
     }
+    const sessionEnd = session?.life.signal;
+    const signal = sessionEnd === undefined ? disconnected : AbortSignal.any([disconnected, sessionEnd]);
+    await this.#dispatch({ name, ask, access, signal, sessionEnd }, request, response).catch((error: unknown) => {
+      if (sessionEnd?.aborted !== true || mutatingMethods.has(name)) throw error;
+      sendFailure(response, 401, { error: 'the session has ended', reason: 'login' });
+    });
+  }
+
+  async #dispatch(call: AdmittedCall, request: HttpRequest, response: HttpResponse): Promise<void> {
+    const { name, ask, access, signal, sessionEnd } = call;
     if (name === 'me') return succeed(response, await this.#me(access, signal));
     const cluster = request.headers.get(clusterIdentityHeader) ?? '';
     const checkCluster = async (): Promise<void> => {
       if (await isConnectedToOtherCluster(access, cluster, signal)) throw new ClusterMismatchError();
     };
     if (clusterBoundMethods.has(name)) await checkCluster();
-    if (name === 'ticket') return succeed(response, { path: await this.#downloads.add(access, ask as never, signal) });
+    if (name === 'ticket')
+      return succeed(response, { path: await this.#downloads.add(access, ask as never, signal, sessionEnd) });
     const method = Object.hasOwn(methods, name)
       ? (methods[name as keyof typeof methods] as Method<ConsoleMethodName>)
       : undefined;
@@ -334,6 +353,7 @@ export class WebConsole {
     if (this.#options.readOnly && mutatingMethods.has(name))
       return fail(response, 403, { error: 'this console is read-only', reason: 'read-only' });
     const send = async (line: unknown): Promise<void> => {
+      signal.throwIfAborted();
       if (!response.headSent) response.head(200, { ...commonHeaders, ...streamHeaders });
       if (!response.write(`${JSON.stringify(line)}\n`)) await waitForResponseDrain(response, signal);
       signal.throwIfAborted();
@@ -349,19 +369,20 @@ export class WebConsole {
       checkCluster,
       send,
     });
+    if (!mutatingMethods.has(name)) sessionEnd?.throwIfAborted();
     if (response.headSent) response.end();
     else succeed(response, answer ?? {});
   }
 
   /**
-   * Returns the cluster access for a session token. A login is valid only while authentication is enabled: otherwise
+   * Returns the session of a token. A login is valid only while authentication is enabled: otherwise
    * the cluster accepts any user name.
    */
-  async #accessForToken(token: string): Promise<ClusterAccess | undefined> {
+  async #findSession(token: string): Promise<ConsoleSession | undefined> {
     const session = this.#sessions.find(token);
-    if (session === undefined || session.lasting) return session?.access;
+    if (session === undefined || session.lasting) return session;
     if (session.access.use !== undefined) this.#logins.follow(session.access.client.endpoints);
-    if (await this.#logins.hasUsers()) return session.access;
+    if (await this.#logins.hasUsers()) return session;
     this.#sessions.remove(token);
     return undefined;
   }
@@ -388,7 +409,7 @@ export class WebConsole {
     this.#once.delete(String(once));
     if (invitation === undefined || invitation.untilMs < this.#options.clock.mono())
       return fail(response, 401, { error: 'this link has already been used', reason: 'login' });
-    succeed(response, { token: this.invite(invitation.access) });
+    succeed(response, { token: invitation.token });
   }
 
   async #login(login: Partial<LoginCredentials>, request: HttpRequest, response: HttpResponse): Promise<void> {
@@ -450,52 +471,6 @@ export class WebConsole {
     }
     sendFailure(response, failure.status, failure.failure);
   }
-}
-
-/** The etcd errors that mean that the user has to log in, or log in again. */
-const needLogin: ReadonlySet<string> = new Set(['authFailed', 'invalidAuthToken', 'userEmpty']);
-
-/** Explanations and advice for terse etcd errors. */
-const hints: Readonly<Record<string, string>> = {
-  unhealthy:
-    'The change was refused because it could cost the quorum: a member is down, or has been connected for less than 5 seconds. Restart or remove the members that are down first.',
-  memberNotEnoughStarted:
-    'The change was refused because too few members would be left for a quorum. Start the members that are down first.',
-};
-
-const learnerText =
-  'This endpoint is a learner, which cannot serve watches or writes. Start the console with the endpoint of a voting member.';
-
-/** Converts a request error or cluster error to a response; undefined for a bug in the console itself. */
-function errorToFailure(
-  error: unknown,
-  isWrite: boolean,
-): { readonly status: number; readonly failure: ConsoleErrorResponse } | undefined {
-  if (error instanceof BadRequest) return { status: 400, failure: { error: error.message, reason: error.reason } };
-  if (error instanceof OperationError) return { status: 400, failure: { error: error.message } };
-  if (error instanceof ClusterMismatchError)
-    return { status: 409, failure: { error: error.message, reason: 'other-cluster' } };
-  if (!(error instanceof Error)) return undefined;
-  const reason =
-    error instanceof WatchCanceledError ? error.reason : error instanceof RpcError ? etcdErrorName(error.status) : '';
-  if (reason === 'permissionDenied')
-    return { status: 403, failure: { error: errors.permissionDenied.message, reason: 'denied' } };
-  if (needLogin.has(reason)) return { status: 401, failure: { error: error.message, reason: 'login' } };
-  if (reason === 'compacted') return { status: 502, failure: { error: error.message, reason } };
-  if (error.name === 'AbortError' || error instanceof WatchCanceledError)
-    return { status: 502, failure: { error: error.message } };
-  if (!(error instanceof RpcError)) return undefined;
-  if (reason === 'notSupportedForLearner') return { status: 502, failure: { error: learnerText } };
-  if (reason in hints) return { status: 502, failure: { error: `${error.message}. ${hints[reason]}` } };
-  let cause: Error = error;
-  while (cause.cause instanceof Error) cause = cause.cause;
-  const text = cause.message === error.message ? error.message : `${error.message}: ${cause.message}`;
-  const isLost = error.code === Code.DeadlineExceeded || error.code === Code.Unavailable;
-  const isOpen = isWrite && isLost && !error.unsent;
-  return {
-    status: 502,
-    failure: isOpen ? { error: `${text}. ${unknownOutcomeSuffix}`, mayBeDone: true } : { error: text },
-  };
 }
 
 /** Sends an error response. If a stream has already started, the error is its last line. */

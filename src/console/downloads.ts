@@ -36,10 +36,17 @@ export class DownloadTickets {
   /**
    * Prepares a download, and returns the URL path from which the browser fetches it. Foreseeable failures are reported
    * here, since a browser does not show why a download failed.
+   * @param sessionEnd  makes the download fail, even if it has started
    * @throws BadRequest, RpcError
    */
-  async add(access: ClusterAccess, download: DownloadRequest, signal: AbortSignal): Promise<string> {
-    const writer = createDownloadWriter(access, download, this.#clock);
+  async add(
+    access: ClusterAccess,
+    download: DownloadRequest,
+    signal: AbortSignal,
+    sessionEnd?: AbortSignal,
+  ): Promise<string> {
+    const write = createDownloadWriter(access, download, this.#clock);
+    const writer: Writer = (response, gone) => write(response, sessionEnd ? AbortSignal.any([gone, sessionEnd]) : gone);
     await preflightDownload(access, download, signal);
     const now = this.#clock.mono();
     for (const [id, ticket] of this.#tickets)

@@ -53,7 +53,7 @@ export class Job {
   isOffered = false;
   /** The keys that the job skipped, in latin1. An undo skips them, too. */
   readonly skipped = new Set<string>();
-  /** The lease that a copy was given for each lease of its originals. */
+  /** The lease that a copy or an import was given for each lease of its originals. */
   readonly newLeases = new Map<bigint, bigint>();
   /** The revisions that were written while undoing this job. */
   readonly undoRevisions = new Set<number>();

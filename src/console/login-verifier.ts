@@ -3,6 +3,7 @@
  * login would prove nothing: logins are then rejected, and existing sessions end.
  */
 import { Auth, KV } from '../api/gen/methods.ts';
+import { markOptional } from '../api/optional-call.ts';
 import { Code, RpcError } from '../api/status.ts';
 import type { Clock } from '../base/clock.ts';
 import type { Client } from '../client/client.ts';
@@ -88,7 +89,7 @@ export class LoginVerifier {
    */
   async #probeAuthEnabled(): Promise<boolean> {
     try {
-      await this.#client.call(KV.range, anyKey, { timeoutMs: clusterCallTimeoutMs });
+      await this.#client.call(KV.range, anyKey, markOptional({ timeoutMs: clusterCallTimeoutMs }));
       const status = this.#known?.users === false ? undefined : await this.#fetchAuthStatus();
       if (status !== undefined) return this.#cacheAuthEnabled(status.enabled);
       return (await this.tokenFor({ name: '', password: '' })) !== undefined;

@@ -20,6 +20,8 @@ export interface ConsoleSession {
   usedMs: number;
   /** Whether the cluster has refused the session's password. */
   isRefused: boolean;
+  /** Aborted when the session ends, which ends its feeds, downloads and other running requests. */
+  readonly life: AbortController;
 }
 
 const hashToken = (token: string): string => createHash('sha256').update(token).digest('hex');
@@ -45,6 +47,7 @@ export class ConsoleSessionStore {
       lasting: options.lasting ?? false,
       usedMs: this.#clock.mono(),
       isRefused: false,
+      life: new AbortController(),
     });
     return token;
   }
@@ -80,6 +83,7 @@ export class ConsoleSessionStore {
   #end(key: string): void {
     const session = this.#byToken.get(key);
     this.#byToken.delete(key);
+    session?.life.abort();
     // Close the cluster client only if the session came from a login. Sessions that never expire (`lasting`) share the
     // console's own client, which is closed by its owner.
     if (session?.lasting === false) session.access.close();

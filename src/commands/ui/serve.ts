@@ -137,8 +137,9 @@ export async function serveConsole(options: ServeConsoleOptions): Promise<Consol
   const host = address.host === '' || address.host === '0.0.0.0' || address.host === '::' ? 'localhost' : address.host;
   const listening = `${secure ? 'https' : 'http'}://${bracketHost(host)}:${listener.port}/`;
   const site = publicUrl === '' ? listening : `${new URL(publicUrl).origin}/`;
-  const url = invites ? `${site}#token=${served.invite(own)}` : site;
-  if (options.open) openBrowser(invites ? `${site}#once=${served.inviteOnce(own)}` : site, options.warn);
+  const token = invites ? served.invite(own) : undefined;
+  const url = token === undefined ? site : `${site}#token=${token}`;
+  if (options.open) openBrowser(token === undefined ? site : `${site}#once=${served.inviteOnce(token)}`, options.warn);
   return {
     url,
     async close() {

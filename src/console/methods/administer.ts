@@ -6,7 +6,7 @@ import { clusterCallTimeoutMs, type ClusterAccess, createCaller } from '../acces
 import { BadRequest, parseWireRange } from '../bytes.ts';
 import type { ConsoleResponse, ConsolePermission } from '../protocol.ts';
 import { type ConsoleRequest, requireStringField } from './request.ts';
-import { permissionTypeNames } from './users.ts';
+import { permissionTypeNames } from './permissions.ts';
 import { enableAuth } from '../../bulk/auth/enable-auth.ts';
 import { mapWithConcurrency } from '../../bulk/map-concurrently.ts';
 
@@ -23,9 +23,14 @@ export async function handleAuthChange({
     if (text === '') throw new BadRequest(`the ${name} is empty`);
     return text;
   };
+  const newName = (name: 'name' | 'role'): string => {
+    const text = field(name);
+    if (text !== text.trim()) throw new BadRequest('nothing was added: the name begins or ends with whitespace');
+    return text;
+  };
   switch (params.what) {
     case 'add-user':
-      await addUser(access, field('name'), field('password'), params.permission);
+      await addUser(access, newName('name'), field('password'), params.permission);
       return {};
     case 'delete-user':
       await client.call(Auth.userDelete, { name: field('name') }, callOptions);
@@ -41,7 +46,7 @@ export async function handleAuthChange({
       await client.call(Auth.userRevokeRole, { name: field('name'), role: field('role') }, callOptions);
       return {};
     case 'add-role':
-      await addRole(access, field('role'), params.permission);
+      await addRole(access, newName('role'), params.permission);
       return {};
     case 'delete-role':
       await client.call(Auth.roleDelete, { role: field('role') }, callOptions);

@@ -5,14 +5,15 @@ import { findEtcdErrorName } from '../../bulk/txn-splitter.ts';
 import { fetchRevisionAtTime, toTimeQuery } from '../../bulk/revision-at-time.ts';
 import { clusterCallTimeoutMs, effectiveUserName } from '../access.ts';
 import { listSentChanges, parseBatch, planId, readSorted, summarizeBatch } from '../batch-plans.ts';
-import { BadRequest, parseJsonBytes, parseWireRange } from '../bytes.ts';
+import { BadRequest, parseJsonBytes, parseWireRange, rangesCover } from '../bytes.ts';
 import { isConnectedToOtherCluster } from '../cluster-identity.ts';
 import type { Job } from '../jobs.ts';
 import { KeyDiffCollector } from '../key-diffs.ts';
+import { chooseReadableKey } from '../known-permissions.ts';
 import type { ConsoleResponse, KeyBatchJobSummary } from '../protocol.ts';
 import { readCurrentRevision } from '../reads.ts';
 import { type ConsoleRequest, requireUintField } from './request.ts';
-import { rangesCover, resolveUserPermissions } from './users.ts';
+import { resolveUserPermissions } from './permissions.ts';
 import { mapWithConcurrency } from '../../bulk/map-concurrently.ts';
 
 /** Number of jobs checked against the cluster concurrently. */
@@ -49,7 +50,7 @@ export async function handleListRecent(request: ConsoleRequest<'recent'>): Promi
   const jobs = await listVisibleJobs(request, ({ done, state }) => done > 0 || state === 'interrupted');
   const changes = await mapWithConcurrency(jobs.toReversed(), checksAtOnce, async (job) => {
     const { batch, revision, time } = job.spec;
-    const key = parseBatch(batch).reads[0]?.key ?? new Uint8Array(1);
+    const key = chooseReadableKey(access, parseBatch(batch).reads[0]?.key);
     const oldest = { key, revision: batch.what === 'rollback' ? batch.to : revision, countOnly: true };
     const read = access.client.call(KV.range, { ...oldest, serializable: true }, options);
     // Only compaction matters here. Other errors are reported when the user opens the diff.

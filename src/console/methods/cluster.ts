@@ -10,6 +10,7 @@ import { diagnoseClusterHealth } from '../../client/health/cluster-health.ts';
 import type { MemberHealth } from '../../client/health/presence.ts';
 import { checkCluster } from '../../client/health/cluster-check.ts';
 import { idToHex } from '../bytes.ts';
+import { isKnownRestricted } from '../known-permissions.ts';
 import type { ConsoleResponse, HealthFinding, MemberOverview, MemberStatus } from '../protocol.ts';
 import { type ConsoleRequest } from './request.ts';
 import { rankClients } from '../../api/client-ranking.ts';
@@ -132,7 +133,7 @@ export async function handleClusterState({
       const { client, status } = await connectToMember(access, m, options);
       const tookMs = performance.now() - began;
       // etcd has no such report, and only administrators may see it.
-      if (brief !== true)
+      if (brief !== true && !isKnownRestricted(access))
         reports.push({ member: m.name, usage: await client.call(Usage.report, {}, options).catch(() => undefined) });
       revision = Math.max(revision, status.header?.revision ?? 0);
       return { ...line, status: toMemberStatus(status, tookMs) };

@@ -6,7 +6,7 @@ import { sleep } from '../../base/sleep.ts';
 import type { Event } from '../../api/gen/mvccpb.ts';
 import type { Watcher } from '../../client/watcher.ts';
 import { effectiveUserName } from '../access.ts';
-import { mergeOverlappingRanges, idToHex, parseWireRange, type WireRange } from '../bytes.ts';
+import { mergeOverlappingRanges, idToHex, parseWireRange, rangesCover, type WireRange } from '../bytes.ts';
 import { createFocusFilter, FeedChangeBuffer } from '../change-buffer.ts';
 import type { FeedMessage, RunningBatch, ClusterProblem } from '../protocol.ts';
 import { isStoreReplaced, createStoreIdentityProof } from '../cluster-identity.ts';
@@ -14,7 +14,9 @@ import { readRangeWithStaleFallback } from '../reads.ts';
 import { requireArrayField, requireUintField, type ConsoleRequest, requireStringField } from './request.ts';
 import { detectClusterProblem } from './cluster-health.ts';
 import { KV } from '../../api/gen/methods.ts';
-import { EtcdError } from '../../client/errors.ts';
+import { markOptional } from '../../api/optional-call.ts';
+import { TxnSplitter } from '../../bulk/txn-splitter.ts';
+import { errorToFailure } from '../failures.ts';
 
 /**
  * How long key changes are collected before they are sent as one message, ms. A message contains up to `changesMax`
@@ -43,14 +45,19 @@ export async function handleChangeFeed(question: ConsoleRequest<'feed'>): Promis
     if (!following.hasUpdates) await following.news(keepAliveMs);
     // Changes rarely come alone, so wait for more.
     if (following.hasChanges && !following.ended) await sleep(clock, batchWindowMs);
-    // Send no line before the error, since the page can prompt for a login only if the error is the first response.
-    if (following.failure !== undefined && !following.hasChanges) break;
+    if (following.hasChanges && effectiveUserName(question.access) !== '') await following.checkAccess();
+    if (following.failure !== undefined && (!following.hasChanges || isAccessError(following.failure))) break;
     const line = await following.line();
     if (!signal.aborted) await send(line);
   }
   following.close();
   if (following.failure !== undefined && !signal.aborted) throw following.failure;
   return undefined;
+}
+
+function isAccessError(error: unknown): error is Error {
+  const reason = errorToFailure(error, false)?.failure.reason;
+  return reason === 'denied' || reason === 'login';
 }
 
 const idsOf = (runs: readonly RunningBatch[]): string => runs.map(({ id }) => id).join();
@@ -62,6 +69,8 @@ class FeedSession {
   ended = false;
   failure: Error | undefined;
   readonly #question: ConsoleRequest<'feed'>;
+  readonly #ranges: readonly WireRange[];
+  readonly #splitter = new TxnSplitter();
   readonly #watchers: readonly Watcher[];
   readonly #focus: WireRange | undefined;
   readonly #isFocused: (event: Event) => boolean;
@@ -119,7 +128,9 @@ class FeedSession {
         ? () => false
         : createFocusFilter(this.#focus, requireStringField(params.focus?.text, 'the text'));
     const ranges = mergeOverlappingRanges(requireArrayField(params.ranges, 'ranges', rangesMax).map(parseWireRange));
+    this.#ranges = ranges;
     this.#unopened = ranges.length;
+    this.ended = signal.aborted;
     signal.addEventListener('abort', () => this.#end(undefined), { once: true });
     // Start the watches at revision `since` rather than `since + 1`, which may be a future revision. A member sends no
     // progress notifications on a stream while one of its watches starts in the future, and all these watches share one
@@ -209,23 +220,26 @@ class FeedSession {
       before = endpoints;
       // Do not await the check, which takes seconds without a leader.
       void this.#checkStore();
-      void this.#checkLogin();
+      void this.checkAccess();
       this.#wake?.();
       await sleep(clock, healthCheckMs);
     }
   }
 
-  /** Ends the feed once the user is deleted or has another password, since etcd's open watches continue. */
-  async #checkLogin(): Promise<void> {
-    const { access, params, signal } = this.#question;
-    const [range] = params.ranges.map(parseWireRange);
-    if (access.user === '' || range === undefined) return;
+  /**
+   * Ends the feed once its user may no longer read all of its ranges, since etcd's open watches continue. Members check
+   * the permissions for both branches of a transaction, so this one reads nothing.
+   */
+  async checkAccess(): Promise<void> {
+    const { access, signal } = this.#question;
+    if (this.ended) return;
     try {
-      // Only a call on keys notices an outdated JWT.
-      const probe = { key: range.key, countOnly: true, serializable: true };
-      await access.client.call(KV.range, probe, { timeoutMs: healthCheckMs, signal });
+      await this.#splitter.each(this.#ranges, async (ranges) => {
+        const failure = ranges.map((range) => ({ requestRange: { ...range, countOnly: true, serializable: true } }));
+        await access.client.call(KV.txn, { failure }, markOptional({ timeoutMs: healthCheckMs, signal }));
+      });
     } catch (error) {
-      if (error instanceof EtcdError && error.reason === 'authFailed') this.#end(error);
+      if (isAccessError(error)) this.#end(error);
     }
   }
 
@@ -244,7 +258,7 @@ class FeedSession {
     const { access, params, clock, signal } = this.#question;
     const [range] = params.ranges.map(parseWireRange);
     const isDue = this.#proof === '' || this.#isBehind || clock.mono() - this.#provenAt >= proofMs;
-    if (range === undefined || this.#isChecking || !(isDue || this.#isDoubtful)) return;
+    if (range === undefined || this.ended || this.#isChecking || !(isDue || this.#isDoubtful)) return;
     const seen = this.#seen;
     const before = this.#proof;
     this.#isChecking = true;
@@ -297,7 +311,7 @@ class FeedSession {
    */
   async #addLastChange(): Promise<void> {
     const { access, signal } = this.#question;
-    if (this.#focus === undefined || this.#focus.rangeEnd.length > 0) return;
+    if (this.#focus === undefined || this.#focus.rangeEnd.length > 0 || !rangesCover(this.#ranges, this.#focus)) return;
     const { key } = this.#focus;
     const { kvs, header } = await readRangeWithStaleFallback(access, { key, keysOnly: true }, signal);
     const gone = {

@@ -3,6 +3,7 @@ import type { LeaseTimeToLiveResponse } from '../../api/gen/etcdserverpb.ts';
 import { compareBytes, equalBytes } from '../../base/bytes.ts';
 import { clusterCallTimeoutMs, type ClusterAccess, createCaller } from '../access.ts';
 import { BadRequest, parseJsonBytes, idToHex, parseHexIdField, toJsonBytes } from '../bytes.ts';
+import { isKnownRestricted } from '../known-permissions.ts';
 import type { ConsoleResponse, LeaseSummary, LockSummary, AdminOperation } from '../protocol.ts';
 import { requireArrayField, requireUintField, type ConsoleRequest } from './request.ts';
 import { failFastWithoutLeader } from './cluster-health.ts';
@@ -55,6 +56,21 @@ export async function revokeLeaseIfUnchanged(
   await access.client.revokeLease(id, { timeoutMs: clusterCallTimeoutMs });
 }
 
+async function summarizeLease(access: ClusterAccess, id: bigint, signal: AbortSignal): Promise<LeaseSummary> {
+  const { TTL, grantedTTL, keys } = await fetchTimeToLive(access, id, signal);
+  return {
+    id: idToHex(id),
+    ttl: TTL,
+    granted: grantedTTL,
+    keys: firstLeaseKeys(keys).map(toJsonBytes),
+    keyCount: keys.length,
+  };
+}
+
+export function handleGetLease({ access, params, signal }: ConsoleRequest<'lease'>): Promise<ConsoleResponse<'lease'>> {
+  return summarizeLease(access, parseHexIdField(params.id, 'the lease'), signal);
+}
+
 export async function handleListLeases({
   access,
   params: { after, limit = pageSize },
@@ -63,16 +79,7 @@ export async function handleListLeases({
   const all = await sortedLeases(access, signal);
   const first = after === undefined ? 0 : all.findIndex((id) => id > parseHexIdField(after, 'the lease'));
   const page = first < 0 ? [] : all.slice(first, first + Math.min(pageMax, requireUintField(limit, 'the limit')));
-  const lines = await mapWithConcurrency(page, atOnce, async (id): Promise<LeaseSummary> => {
-    const { TTL, grantedTTL, keys } = await fetchTimeToLive(access, id, signal);
-    return {
-      id: idToHex(id),
-      ttl: TTL,
-      granted: grantedTTL,
-      keys: firstLeaseKeys(keys).map(toJsonBytes),
-      keyCount: keys.length,
-    };
-  });
+  const lines = await mapWithConcurrency(page, atOnce, (id) => summarizeLease(access, id, signal));
   const last = page.at(-1);
   return {
     leases: lines,
@@ -86,7 +93,9 @@ export async function handleListLocks({ access, signal }: ConsoleRequest<'locks'
   const checked = all.slice(0, lockLeasesMax);
   const caller = createCaller({ access, signal });
   const locks = await describeLocks(caller, await findLockKeysOfLeases(caller, checked));
-  const addresses = await findRenewers(access.client, (urls) => access.member(urls), locks);
+  const addresses = isKnownRestricted(access)
+    ? undefined
+    : await findRenewers(access.client, (urls) => access.member(urls), locks);
   return {
     locks: locks.map(({ name, holding, queue, foreign }): LockSummary => ({
       name: toJsonBytes(name),
@@ -102,7 +111,7 @@ export async function handleListLocks({ access, signal }: ConsoleRequest<'locks'
         value: toJsonBytes(kv.value),
         since: since?.getTime(),
         user,
-        address: addresses.get(kv.lease),
+        address: addresses?.get(kv.lease),
       })),
     })),
     looked: checked.length,

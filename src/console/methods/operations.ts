@@ -76,7 +76,10 @@ export async function handleAdminOperation({
     case 'add-member': {
       const peerURLs = parsePeerUrls(params.peerUrls);
       const invalid = peerURLs.map(findMemberUrlRefusal).find((text) => text !== undefined);
-      if (invalid !== undefined) throw new BadRequest(`nothing was done: ${invalid}`);
+      if (invalid !== undefined)
+        throw new BadRequest(
+          `nothing was done: a peer URL needs a scheme, a host and a port, such as http://10.0.0.4:2380 (${invalid})`,
+        );
       const { member, members } = await client.call(Cluster.memberAdd, { peerURLs, isLearner: params.learner }, soon);
       const lines = members.map(({ ID, name, peerURLs: peerUrls }) => ({ id: idToHex(ID), name, peerUrls }));
       return { text: formatNewMemberFlags({ id: idToHex(member?.ID ?? 0n), name: '', peerUrls: peerURLs }, lines) };

@@ -9,7 +9,7 @@ export interface ConsoleRequest<M extends ConsoleMethodName = ConsoleMethodName>
   readonly access: ClusterAccess;
   readonly params: ConsoleParams<M>;
   readonly clock: Clock;
-  /** Aborted when the client has disconnected. */
+  /** Aborted when the client has disconnected, or its session has ended. */
   readonly signal: AbortSignal;
   /** Schedules and tracks the running batches (changes of many keys). */
   readonly runs: BatchRunScheduler;

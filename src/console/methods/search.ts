@@ -1,7 +1,7 @@
 /** Searches keys, and optionally values, and streams the matches. */
 import { isUnboundedRangeEnd, emptyBytes, prefixEnd, utf8Text } from '../../base/bytes.ts';
 import { mergeOverlappingRanges, toKeyMetadata, parseWireRange, type WireRange } from '../bytes.ts';
-import { createNameMatcher, createValueMatcher } from '../../bulk/key-search.ts';
+import { createNameMatcher, createValueMatcher, type NameMatcher } from '../../bulk/key-search.ts';
 import { yieldToEventLoop } from '../../base/slicing/time-slices.ts';
 import type { KeyMetadata, SearchQuery } from '../protocol.ts';
 import { readRangePages } from '../reads.ts';
@@ -36,6 +36,21 @@ function narrowRange(range: WireRange, key: Uint8Array): WireRange {
   };
 }
 
+/** A star is a wildcard in every kind of search: `app*` is a prefix, as in the commands. It also still finds itself. */
+function createSearchMatcher(query: SearchQuery): NameMatcher {
+  const { kind, text } = query;
+  const literal = createNameMatcher(kind, query);
+  if (kind === 'glob' || !text.includes('*')) return literal;
+  const wild =
+    text.indexOf('*') === text.length - 1
+      ? createNameMatcher('prefix', { ...query, text: text.slice(0, -1) })
+      : createNameMatcher('glob', query);
+  return {
+    prefix: kind === 'prefix' ? wild.prefix : emptyBytes,
+    matches: (key) => wild.matches(key) || literal.matches(key),
+  };
+}
+
 export async function handleSearch({
   access,
   params,
@@ -50,7 +65,7 @@ export async function handleSearch({
     kind: params.kind === 'prefix' || params.kind === 'glob' ? params.kind : 'contains',
   };
   const { values } = query;
-  const name = createNameMatcher(query.kind, query);
+  const name = createSearchMatcher(query);
   const matchesValue = createValueMatcher(query);
   const ranges = mergeOverlappingRanges(requireArrayField(params.ranges, 'ranges', rangesMax).map(parseWireRange))
     .map((range) => narrowRange(range, values ? emptyBytes : name.prefix))

@@ -8,6 +8,7 @@ import { describeLargestPrefixes, indexScanMs } from '../../client/health/space-
 import type { CallOptions } from '../../wire/channel.ts';
 import { type ClusterAccess, clusterCallTimeoutMs } from '../access.ts';
 import { BadRequest } from '../bytes.ts';
+import { isKnownRestricted } from '../known-permissions.ts';
 import type { ConsoleResponse } from '../protocol.ts';
 import { connectToMember, fetchMemberList, rootCauseMessage } from './cluster.ts';
 import type { ConsoleRequest } from './request.ts';
@@ -16,9 +17,11 @@ export async function handleLargestPrefixes({
   access,
   signal,
 }: ConsoleRequest<'largestPrefixes'>): Promise<ConsoleResponse<'largestPrefixes'>> {
-  const usage = await access.client
-    .call(Usage.report, { largestPrefixes: true }, { timeoutMs: indexScanMs, signal })
-    .catch(() => undefined);
+  const usage = isKnownRestricted(access)
+    ? undefined
+    : await access.client
+        .call(Usage.report, { largestPrefixes: true }, { timeoutMs: indexScanMs, signal })
+        .catch(() => undefined);
   return { text: describeLargestPrefixes(usage?.largestPrefixes ?? []) };
 }
 

@@ -14,13 +14,10 @@ import {
   pageBasePath,
   currentClusterIdentity,
   currentToken,
-  currentUser,
   findReplacementToken,
   clearSessionToken,
   saveLoginToken,
   saveSessionToken,
-  renewLoginSession,
-  onSessionExpired,
   tokenUrlHashPattern,
 } from './session.ts';
 import { ConsoleRequestError } from './request-error.ts';
@@ -45,68 +42,68 @@ async function requestToken(method: string, question: object, keep: (token: stri
   keep(token);
 }
 
-let deniedHandler: (() => void) | undefined;
+export interface AccessListener {
+  /**
+   * Called when the user or the permissions may have changed: a request was denied, the tab has a new token, or the
+   * console is now connected to a different cluster. Resolves to whether the server answered.
+   */
+  refresh(): Promise<boolean>;
+  /** Called when the session has ended, and no other tab has a token. */
+  end(error: ConsoleRequestError): void;
+}
 
-/**
- * Sets the handler for when the user's permissions may have changed: a request was denied, the user logged in from
- * another tab, or the console is now connected to a different cluster.
- */
-export function onPermissionsChange(handler: () => void): void {
-  deniedHandler = handler;
+let accessListener: AccessListener | undefined;
+/** Counts how often the page has forgotten its data. */
+let generation = 0;
+
+export function setAccessListener(listener: AccessListener): void {
+  accessListener = listener;
+}
+
+/** Keeps the requests that were made so far from being repeated with another token. */
+export function abandonRequests(): void {
+  generation++;
+  prefetches.clear();
 }
 
 /** Methods that need no token. */
 const publicMethods: ReadonlySet<string> = new Set(['login', 'enter']);
 
 function post(name: string, ask: object, signal?: AbortSignal): Promise<Response> {
-  // Capture the intended cluster now, since the request may have to wait for a login.
+  // Capture the intended cluster now, since the request may be repeated.
   const cluster = currentClusterIdentity();
   return withToken(name, signal, (token) => postOnce(name, ask, { token, cluster }, signal));
 }
 
 /**
- * Retries a request with a new token if its token has expired. The rejected request had no effect. A write is retried
- * only for the same user.
+ * Retries a request with another tab's token if its own has expired. The rejected request had no effect. It is retried
+ * only if that token has the same user and permissions.
  */
 async function withToken<T>(
   name: string,
   signal: AbortSignal | undefined,
   attempt: (token: string | null) => Promise<T>,
 ): Promise<T> {
-  const user = currentUser();
+  const began = generation;
   for (;;) {
     const token = currentToken();
     try {
       return await attempt(token);
     } catch (error) {
-      if (
-        error instanceof ConsoleRequestError &&
-        (error.reason === 'denied' || error.reason === 'other-cluster') &&
-        name !== 'me'
-      )
-        deniedHandler?.();
-      if (!(error instanceof ConsoleRequestError) || !error.sessionEnded || publicMethods.has(name)) throw error;
-      if (!(await findReplacementToken(token, error.reason === 'closed')))
-        await renewLoginSession(error, mutatingMethods.has(name));
-      else if (name !== 'me') deniedHandler?.();
-      signal?.throwIfAborted();
-      if (mutatingMethods.has(name)) await checkSameUser(user);
+      if (!(error instanceof ConsoleRequestError) || publicMethods.has(name)) throw error;
+      if ((error.reason === 'denied' || error.reason === 'other-cluster') && name !== 'me')
+        void accessListener?.refresh();
+      if (!error.sessionEnded) throw error;
+      // A login may also arrive during the search.
+      const isReplaced = await findReplacementToken(token, error.reason === 'closed');
+      if (!isReplaced && (currentToken() ?? token) === token) {
+        accessListener?.end(error);
+        throw error;
+      }
+      if (name !== 'me' && ((await accessListener?.refresh()) === false || began !== generation)) throw error;
       signal?.throwIfAborted();
     }
   }
-}
-
-/**
- * Checks that the logged-in user is still `before`, the user who made the request.
- * @throws ConsoleRequestError if the user has changed
- */
-async function checkSameUser(before: string | undefined): Promise<void> {
-  const { user } = await callConsoleApi('me', {});
-  // An empty `before` means that nobody was logged in, so any user is accepted.
-  if (before !== undefined && before !== '' && user !== before)
-    throw new ConsoleRequestError({
-      error: `${before} asked for this change, and now ${user === '' ? 'nobody' : user} is logged in: nothing was changed.`,
-    });
 }
 
 interface Sender {
@@ -187,15 +184,15 @@ declare global {
 /** Requests prefetched for the first view, before it is rendered. Each response is used once. */
 const prefetches = (globalThis.earlyQuestions ??= new Map<string, PrefetchedRequest>());
 
-/** Resolves when the request has completed or failed. */
+/** Resolves to the response, or to undefined if the request has failed. */
 export async function prefetchRequest<M extends ConsoleMethodName>(
   method: M,
   question: ConsoleParams<M>,
-): Promise<void> {
+): Promise<ConsoleResponse<M> | undefined> {
   const promise = callConsoleApi(method, question);
   const request: PrefetchedRequest = { promise, answer: undefined };
   prefetches.set(method + JSON.stringify(question), request);
-  request.answer = await promise.catch(() => undefined);
+  return (request.answer = await promise.catch(() => undefined));
 }
 
 /**
@@ -234,19 +231,6 @@ export async function callConsoleApi<M extends ConsoleMethodName>(
   return (await (await post(method, question, signal)).json()) as ConsoleResponse<M>;
 }
 
-/**
- * Sends a background request. If the session has expired, it fails instead of interrupting the user with a login
- * prompt.
- */
-export async function callInBackground<M extends ConsoleMethodName>(
-  method: M,
-  question: ConsoleParams<M>,
-  signal: AbortSignal,
-): Promise<ConsoleResponse<M>> {
-  const sender = { token: currentToken(), cluster: currentClusterIdentity() };
-  return (await (await postOnce(method, question, sender, signal)).json()) as ConsoleResponse<M>;
-}
-
 export async function login(name: string, password: string): Promise<void> {
   await requestToken('login', { name, password }, saveLoginToken);
   announceLoginToTabs(name);
@@ -259,8 +243,6 @@ export async function logout(): Promise<void> {
   } catch (error) {
     if (!(error instanceof ConsoleRequestError && error.sessionEnded)) throw error;
   }
-  // The user is logging out deliberately, so do not report the session as expired.
-  onSessionExpired(undefined);
   clearSessionToken();
 }
 

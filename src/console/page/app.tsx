@@ -1,6 +1,6 @@
 /** The whole page: the session, the open view, and the feed that all views share. */
 import type { JSX } from 'preact';
-import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useMemo, useState } from 'preact/hooks';
 import type { JsonBytes, CurrentUserInfo } from '../protocol.ts';
 import { RecentChangeLog } from './change-log.ts';
 import { ClusterBadge } from './views/cluster-health.tsx';
@@ -9,27 +9,10 @@ import { ChangeFeedClient, type ChangeFeedProblem } from './feed.ts';
 import { KeysView } from './views/keys-view.tsx';
 import { LeasesView } from './views/leases-view.tsx';
 import { LiveChangesView } from './views/live-view.tsx';
-import { LoginPage, LoginForm } from './views/login.tsx';
-import { clearPageRoute, usePageRoute, type ViewName, viewNames } from './route.ts';
-import {
-  prefetchedResponse,
-  callConsoleApi,
-  callInBackground,
-  clearPrefetchedRequests,
-  logout,
-  onPermissionsChange,
-  consumeTokenFromUrl,
-} from './api-client.ts';
-import {
-  currentUser,
-  differsFromCurrentCluster,
-  setCurrentClusterId,
-  setCurrentUser,
-  onSessionExpired,
-  shareTokenWithTabs,
-  tokenChangedEvent,
-} from './session.ts';
-import { clearRevisionTimes } from './revision-times.ts';
+import { LoginPage } from './views/login.tsx';
+import { usePageRoute, type ViewName, viewNames } from './route.ts';
+import { callConsoleApi, clearPrefetchedRequests, logout } from './api-client.ts';
+import { differsFromCurrentCluster } from './session.ts';
 import { Dialog, Notice, usePolling, useShortcuts } from './components.tsx';
 import { useListener } from './listeners.ts';
 import { t } from './texts.ts';
@@ -37,136 +20,54 @@ import { toggleTheme } from './theme.ts';
 import { RecentChangesView } from './batch/recent-view.tsx';
 import { useUndoBars } from './batch/undo-bar.tsx';
 import { UsersView } from './views/users-view.tsx';
-import { forgetLastProto } from './value/value-view.tsx';
+import { forgetShownBatches } from './batch/batch.ts';
+import { EditorHost } from './value/editor-host.tsx';
+import { useVisitor, type Visitor } from './visitor.ts';
 import { ConsoleRequestError } from './request-error.ts';
 
 /** Interval for re-checking permissions while they are unknown or allow nothing, ms. */
 const permissionsRetryMs = 5_000;
 /** Interval for refreshing the permissions of a user who has some, ms. */
 const permissionsRefreshMs = 30_000;
-/** Retry interval while an open dialog keeps the page from switching to a different cluster, ms. */
-const heldMs = 1_000;
 /** Polling intervals for cluster health, ms: in the cluster view, and for the header alone. */
 const clusterPollMs = 2_000;
 const healthPollMs = 5_000;
 
 export function App(): JSX.Element {
-  const [me, setMe] = useState(() => prefetchedResponse('me', {}));
-  const [problem, setProblem] = useState<ConsoleRequestError>();
-  /** Incremented whenever the page switches to a different cluster. */
-  const [round, setRound] = useState(0);
-  const held = useRef<ReturnType<typeof setTimeout>>(undefined);
-  /** The user whose data the page holds: empty for an anonymous visitor, undefined if it holds none. */
-  const owner = useRef(me?.needsLogin === true ? undefined : me?.user);
-  /** Incremented whenever the page drops a user's data. */
-  const [tenancy, setTenancy] = useState(0);
-  const dropUserData = (): void => {
-    owner.current = undefined;
-    clearPageRoute();
-    clearRevisionTimes();
-    forgetLastProto();
-    setMe(undefined);
-    setTenancy((n) => n + 1);
-  };
-  const load = (): void => {
-    // After a login at this tab, do not wait for the server.
-    if (owner.current && (currentUser() ?? owner.current) !== owner.current) dropUserData();
-    callConsoleApi('me', {}).then(
-      (found) => {
-        setProblem(undefined);
-        clearTimeout(held.current);
-        if (found.needsLogin !== true) {
-          if (!mayTakeOverPage(found, owner.current)) dropUserData();
-          owner.current = found.user;
-        }
-        if (differsFromCurrentCluster(found.clusterId) && document.querySelector('dialog[open]') !== null) {
-          // Postpone the switch while a dialog is open, since the user may be typing. Meanwhile the server refuses to
-          // write that input to the new cluster.
-          held.current = setTimeout(load, heldMs);
-          return;
-        }
-        setCurrentUser(found.user);
-        if (setCurrentClusterId(found.clusterId)) {
-          // The console is now connected to a different cluster, so discard everything that the page shows.
-          clearRevisionTimes();
-          setRound((n) => n + 1);
-        }
-        // Keep the previous object if nothing changed, since a new one would restart all views. Also keep it if a login
-        // is needed, since a dialog asks for that.
-        setMe((before) =>
-          before !== undefined && (found.needsLogin || JSON.stringify(before) === JSON.stringify(found))
-            ? before
-            : found,
-        );
-      },
-      (error: ConsoleRequestError) => {
-        // Keep the page on other failures, since the user may be typing.
-        if (error.sessionEnded) setMe(undefined);
-        setProblem(error);
-      },
-    );
-  };
-  const leave = (): void => {
-    dropUserData();
-    load();
-  };
-  useListener(tokenChangedEvent, () => {
-    if (problem === undefined && me?.needsLogin !== true) return;
-    // Requests sent without the token were rejected.
-    clearPrefetchedRequests();
-    load();
-  });
-  useEffect(() => {
-    shareTokenWithTabs();
-    if (me === undefined) load();
-    else {
-      setCurrentUser(me.user);
-      setCurrentClusterId(me.clusterId);
-    }
-  }, []);
-  // Pasting a new address of the console into the same tab does not reload the page.
-  useListener('hashchange', () => void consumeTokenFromUrl());
-  if (me?.needsLogin === true || problem?.reason === 'login') return <LoginPage onDone={load} />;
-  if (problem !== undefined && me === undefined)
-    return (
-      <main class="centre">
-        <Notice kind="bad" action={{ label: t.again, run: load }}>
-          {problem.away ? t.trouble.away : problem.message}
-        </Notice>
-      </main>
-    );
-  return me === undefined ? (
-    <p class="quiet centre">{t.loading}</p>
-  ) : (
-    <Views key={`${round} ${tenancy}`} me={me} isOther={round > 0} onPermissions={load} onLeave={leave} />
+  const visitor = useVisitor();
+  const { me, problem, owners, clusters, losses } = visitor;
+  return (
+    <EditorHost key={owners} losses={losses} isLoggedOut={me === undefined && problem !== undefined}>
+      {me === undefined ? <Entrance {...visitor} /> : <Views key={clusters} {...visitor} me={me} />}
+    </EditorHost>
   );
 }
 
-/** Whether this user may see what the page has loaded. An administrator may see whatever an anonymous visitor saw. */
-const mayTakeOverPage = ({ user, admin }: CurrentUserInfo, owner: string | undefined): boolean =>
-  owner === undefined || owner === user || (owner === '' && admin);
-
-interface ViewsProps {
-  readonly me: CurrentUserInfo;
-  /** The page showed another cluster before. */
-  readonly isOther: boolean;
-  /** Called when the user's permissions may have changed. */
-  readonly onPermissions: () => void;
-  readonly onLeave: () => void;
+/** What the page shows without a session. */
+function Entrance({ problem, owner, refresh }: Visitor): JSX.Element {
+  if (problem === undefined) return <p class="quiet centre">{t.loading}</p>;
+  if (problem.reason === 'login') return <LoginPage hasEnded={owner !== undefined && owner !== ''} />;
+  return (
+    <main class="centre">
+      <Notice kind="bad" action={{ label: t.again, run: () => void refresh() }}>
+        {problem.away ? t.trouble.away : problem.message}
+      </Notice>
+    </main>
+  );
 }
 
-function Views({ me, isOther, onPermissions, onLeave }: ViewsProps): JSX.Element {
-  const [{ view, key, prefix }, go] = usePageRoute();
+function Views({ me, clusters, losses, refresh, leave }: Visitor & { readonly me: CurrentUserInfo }): JSX.Element {
+  const [{ view, key, prefix, isOpenEnded }, go] = usePageRoute();
   const open = (next: ViewName): void => go({ view: next, key: undefined });
   const brief = view !== 'cluster';
   const cluster = usePolling(
-    (signal) => (brief ? callInBackground : callConsoleApi)('cluster', { brief }, signal),
+    (signal) => callConsoleApi('cluster', { brief }, signal),
     brief ? healthPollMs : clusterPollMs,
+    losses,
   );
   const [problem, setProblem] = useState<ChangeFeedProblem>();
   const [replaced, setReplaced] = useState(false);
-  const ended = useSessionEnd(onPermissions);
-  const [failure, setFailure] = useState(isOther ? new Error(t.otherCluster) : undefined);
+  const [failure, setFailure] = useState(clusters > 0 ? new Error(t.otherCluster) : undefined);
   // Shows failures that no view handles, such as that of a download. Errors of the page itself go to the browser's console.
   useListener('unhandledrejection', (event: PromiseRejectionEvent) => {
     if (!(event.reason instanceof ConsoleRequestError)) return;
@@ -174,28 +75,32 @@ function Views({ me, isOther, onPermissions, onLeave }: ViewsProps): JSX.Element
     setFailure(event.reason);
   });
   const [help, setHelp] = useState(false);
-  const feed = useMemo(() => new ChangeFeedClient(me.roots), [JSON.stringify(me.roots)]);
-  const undo = useUndoBars(feed, view);
+  const feed = useMemo(() => new ChangeFeedClient(me.roots), []);
+  const undo = useUndoBars(feed, view, losses);
   const log = useMemo(() => new RecentChangeLog(feed), [feed]);
+  // While rendering, so that the new views never see the changes of a lost range.
+  useMemo(() => log.retain(me.roots), [losses]);
+  useLayoutEffect(() => feed.setRanges(me.roots), [me]);
   useEffect(() => {
     feed.onProblem = (now) => setProblem((before) => (sameProblem(before, now) ? before : now));
     feed.onReplaced = () => setReplaced(true);
     feed.onCluster = (id) => {
-      if (differsFromCurrentCluster(id)) onPermissions();
+      if (differsFromCurrentCluster(id)) void refresh();
     };
+    feed.onFailure = refresh;
     feed.open();
     return () => feed.close();
   }, [feed]);
   useEffect(() => {
-    onPermissionsChange(onPermissions);
     clearPrefetchedRequests();
   }, []);
+  useEffect(() => forgetShownBatches, [losses]);
   useEffect(() => {
     const isKnown = me.roots.length > 0 && me.unsure !== true;
-    if (isKnown && me.admin) return undefined;
-    // Poll the permissions, since an administrator may grant a role, or a leaderless cluster may elect a leader and
-    // report them.
-    const timer = setInterval(onPermissions, isKnown ? permissionsRefreshMs : permissionsRetryMs);
+    if (isKnown && me.admin && me.user === '') return undefined;
+    // Poll the permissions, since an administrator may grant or revoke a role, or a leaderless cluster may elect a
+    // leader and report them.
+    const timer = setInterval(() => void refresh(), isKnown ? permissionsRefreshMs : permissionsRetryMs);
     return () => clearInterval(timer);
   }, [me]);
   useShortcuts((event) => {
@@ -218,16 +123,14 @@ function Views({ me, isOther, onPermissions, onLeave }: ViewsProps): JSX.Element
           trouble={problem}
           onOpen={() => open('cluster')}
         />
-        <SessionInfo me={me} undoing={undo.begun} onLeave={onLeave} onFailure={setFailure} />
+        <SessionInfo me={me} undoing={undo.begun} onLeave={leave} onFailure={setFailure} />
         <button type="button" class="plain" aria-label={t.theme} title={t.theme} onClick={toggleTheme}>
           ◐
         </button>
       </header>
       {/* The banners are one child, so that adding or removing one does not remount the view and lose typed text. */}
       <>
-        {ended ?? (
-          <ClusterProblemNotice trouble={problem} onCluster={view === 'cluster' ? undefined : () => open('cluster')} />
-        )}
+        <ClusterProblemNotice trouble={problem} onCluster={view === 'cluster' ? undefined : () => open('cluster')} />
         {replaced && (
           <Notice banner kind="bad" action={{ label: t.reload, run: () => location.reload() }}>
             {t.replaced}
@@ -238,9 +141,10 @@ function Views({ me, isOther, onPermissions, onLeave }: ViewsProps): JSX.Element
             {failure.message}
           </Notice>
         )}
-        {me.roots.length === 0 && <Notice banner>{t.noRights(me.user)}</Notice>}
+        {me.roots.length === 0 && <Notice banner>{me.unsure === true ? t.unknownRights : t.noRights(me.user)}</Notice>}
       </>
-      <main id="content" tabIndex={-1}>
+      {/* When a permission ends, the view starts afresh, without what it had loaded. */}
+      <main key={losses} id="content" tabIndex={-1}>
         {/* The keys view needs no heading, since the selected key or prefix serves as one. */}
         {view !== 'keys' && <h1 class="unseen">{t.views[view]}</h1>}
         {view === 'keys' && (
@@ -249,6 +153,7 @@ function Views({ me, isOther, onPermissions, onLeave }: ViewsProps): JSX.Element
             feed={feed}
             chosen={key}
             prefix={prefix}
+            isOpenEnded={isOpenEnded === true}
             onPrefix={(next) => go({ view, key: undefined, prefix: next })}
             onChoose={choose}
             onDeleted={undo.add}
@@ -282,51 +187,6 @@ function ClusterProblemNotice(props: {
     <Notice banner kind="bad" action={run && { label: t.trouble.look, run }}>
       {t.trouble[kind]} {detail !== undefined && <bdi>({detail})</bdi>}
     </Notice>
-  );
-}
-
-/**
- * Reports that the session has expired, and shows a login dialog. The page keeps its state, including unsaved text;
- * requests wait for the login.
- */
-function useSessionEnd(onDone: () => void): JSX.Element | undefined {
-  const [ended, setEnded] = useState<ConsoleRequestError>();
-  const [asking, setAsking] = useState(true);
-  const waiting = useRef<(() => void)[]>([]);
-  useEffect(() => {
-    onSessionExpired((refused, isChange) => {
-      setEnded(refused);
-      // For a write, reopen the login dialog immediately, since another dialog may cover the button that opens it.
-      if (isChange) setAsking(true);
-      return new Promise((resolve) => waiting.current.push(resolve));
-    });
-    return () => onSessionExpired(undefined);
-  }, []);
-  const goOn = (): void => {
-    setEnded(undefined);
-    setAsking(true);
-    for (const resolve of waiting.current.splice(0)) resolve();
-    onDone();
-  };
-  useListener(tokenChangedEvent, () => ended !== undefined && goOn());
-  if (ended === undefined) return undefined;
-  if (ended.reason !== 'login')
-    return (
-      <Notice banner kind="bad" action={{ label: t.again, run: goOn }}>
-        {ended.message}
-      </Notice>
-    );
-  return (
-    <>
-      <Notice banner kind="bad" action={{ label: t.login.button, run: () => setAsking(true) }}>
-        {t.login.ended}
-      </Notice>
-      {asking && (
-        <Dialog title={t.login.title} onClose={() => setAsking(false)}>
-          <LoginForm onDone={goOn} />
-        </Dialog>
-      )}
-    </>
   );
 }
 

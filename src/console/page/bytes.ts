@@ -1,4 +1,5 @@
 /** Compares, converts and shows keys and values in the page. */
+import { formatPrefix } from '../../base/text/prefix.ts';
 import type { JsonBytes, JsonKeyRange } from '../protocol.ts';
 
 const encoder = new TextEncoder();
@@ -226,6 +227,10 @@ export function formatSecondsAsDuration(seconds: number): string {
   if (s < 60) return `${s} s`;
   if (s < 3600) return `${Math.floor(s / 60)} min ${s % 60} s`;
   const days = Math.floor(s / 86_400);
-  const rest = `${Math.floor((s % 86_400) / 3600)} h ${Math.floor((s % 3600) / 60)} min`;
-  return days > 0 ? `${days} d ${rest}` : rest;
+  const hours = `${Math.floor((s % 86_400) / 3600)} h`;
+  return days > 0 ? `${days} d ${hours}` : `${hours} ${Math.floor((s % 3600) / 60)} min`;
 }
+
+/** A prefix as users type it, with a star where it needs one. */
+export const spellPrefix = (prefix: JsonBytes): JsonBytes =>
+  typeof prefix === 'string' ? formatPrefix(prefix) : prefix;

@@ -3,9 +3,10 @@
  * open, so that the list is complete when the user returns.
  */
 import { parsePrefix } from '../../base/text/prefix.ts';
-import type { FeedKeyChange, FeedMessage, FeedFocus } from '../protocol.ts';
+import type { AccessRange, FeedKeyChange, FeedMessage, FeedFocus } from '../protocol.ts';
 import { jsonPrefixRange, toDisplayString } from './bytes.ts';
 import type { ChangeFeedClient } from './feed.ts';
+import { isKeyInAccessRanges } from './tree/tree-node.ts';
 
 /** Maximum number of changes kept. */
 const keptMax = 5_000;
@@ -20,6 +21,8 @@ export interface ReceivedChange {
   /** When the page received the change. etcd itself stores no timestamps. */
   readonly at: Date;
   readonly change: FeedKeyChange;
+  /** A text that the server found in the key or the value, possibly beyond the preview. */
+  readonly found: string;
 }
 
 export interface ChangeGroup {
@@ -53,10 +56,10 @@ export function filterToFeedFocus(filter: ChangeFilter): FeedFocus | undefined {
 /**
  * Whether a change matches the filter. Used in the page for changes that the server did not select with this filter.
  */
-function matches({ key, preview }: FeedKeyChange, filter: ChangeFilter): boolean {
+function matches({ key, preview }: FeedKeyChange, filter: ChangeFilter, found = ''): boolean {
   const [prefix, part] = [readPrefix(filter), filter.part];
   const name = toDisplayString(key);
-  return name.startsWith(prefix) && (part === '' || name.includes(part) || toDisplayString(preview).includes(part));
+  return name.startsWith(prefix) && [found, name, toDisplayString(preview)].some((text) => text.includes(part));
 }
 
 export class RecentChangeLog {
@@ -87,10 +90,23 @@ export class RecentChangeLog {
     this.groups = this.#collected
       .map((group) => ({
         id: this.#nextId++,
-        changes: group.changes.filter(({ change }) => matches(change, filter)),
+        changes: group.changes.filter(({ change, found }) => matches(change, filter, found)),
         missed: 0,
       }))
       .filter(({ changes }) => changes.length > 0);
+  }
+
+  /** Forgets the changes outside these ranges. */
+  retain(ranges: readonly AccessRange[]): void {
+    const narrow = (groups: readonly ChangeGroup[]): readonly ChangeGroup[] =>
+      groups
+        .map((group) => ({
+          ...group,
+          changes: group.changes.filter(({ change }) => isKeyInAccessRanges(change.key, ranges)),
+        }))
+        .filter(({ changes, missed }) => changes.length + missed > 0);
+    this.groups = narrow(this.groups);
+    this.#collected = narrow(this.#collected);
   }
 
   #onFeedMessage(line: FeedMessage, focus: FeedFocus | undefined): void {
@@ -104,7 +120,8 @@ export class RecentChangeLog {
     const unheard = this.#revision > 0 ? Math.max(0, (line.from ?? 0) - this.#revision) : 0;
     this.#revision = Math.max(this.#revision, line.revision);
     const at = new Date();
-    const received = fresh.map((change): ReceivedChange => ({ id: this.#nextId++, at, change })).reverse();
+    const found = isFocused ? this.#filter.part : '';
+    const received = fresh.map((change): ReceivedChange => ({ id: this.#nextId++, at, change, found })).reverse();
     this.groups = this.#prepend(this.groups, received, skipped + unheard);
     const missed = Math.max(0, line.changes.length + line.skipped - fresh.length) + unheard;
     this.#collected = wanted === undefined ? this.groups : this.#prepend(this.#collected, received, missed);

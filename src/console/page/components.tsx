@@ -128,6 +128,8 @@ const actingButtons = '.primary, .danger';
 export function Dialog(props: {
   title: string;
   wide?: boolean;
+  /** Closes the dialog for the time being. Its content keeps its state. */
+  hidden?: boolean;
   onClose: () => void;
   children: ComponentChildren;
 }): JSX.Element {
@@ -149,7 +151,7 @@ export function Dialog(props: {
       class={props.wide === true ? 'wide' : ''}
       aria-labelledby={titleId}
       onClose={() => {
-        if (!isOver.current) props.onClose();
+        if (!isOver.current && props.hidden !== true && element.current?.open !== true) props.onClose();
       }}
       onCancel={(event) => {
         // A file input's event of the same name bubbles.
@@ -179,7 +181,7 @@ export function Dialog(props: {
         props.onClose();
       }}
     >
-      <Opener dialog={element} />
+      <Opener dialog={element} hidden={props.hidden === true} />
       <header>
         <h2 id={titleId}>{props.title}</h2>
         <button type="button" class="plain" aria-label={t.close} onClick={props.onClose}>
@@ -195,14 +197,14 @@ export function Dialog(props: {
  * Opens the dialog before its content sets the focus. Otherwise the browser would focus the first
  * button.
  */
-function Opener({ dialog }: { dialog: RefObject<HTMLDialogElement | null> }): null {
-  useLayoutEffect(() => dialog.current?.showModal(), []);
+function Opener({ dialog, hidden }: { dialog: RefObject<HTMLDialogElement | null>; hidden: boolean }): null {
+  useLayoutEffect(() => (hidden ? dialog.current?.close() : dialog.current?.showModal()), [hidden]);
   return null;
 }
 
 /**
- * Returns a signal that is aborted when the component unmounts, so that a request waiting for a login is not sent after
- * its dialog was closed.
+ * Returns a signal that is aborted when the component unmounts, so that a request is not repeated with a new token
+ * after its dialog was closed.
  */
 export function useUnmountSignal(): AbortSignal {
   const [unmounted] = useState(() => new AbortController());

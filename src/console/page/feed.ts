@@ -2,7 +2,8 @@
 import type { FeedMessage, FeedFocus, AccessRange, ClusterProblem } from '../protocol.ts';
 import { clearRevisionTimes, recordRevisionTime } from './revision-times.ts';
 import { streamChangeFeed } from './api-client.ts';
-import { isRequestAwaitingLogin, currentStoreProof, setCurrentStoreProof } from './session.ts';
+import { currentStoreProof, setCurrentStoreProof } from './session.ts';
+import { containsRanges } from './tree/tree-node.ts';
 import { t } from './texts.ts';
 import { ConsoleRequestError, isCompactedError } from './request-error.ts';
 
@@ -28,7 +29,9 @@ type Listener = (line: FeedMessage, focus: FeedFocus | undefined) => void;
 
 export class ChangeFeedClient {
   readonly #listeners = new Set<Listener>();
-  readonly #ranges: readonly AccessRange[];
+  #ranges: readonly AccessRange[];
+  /** Set while the current stream lacks some of the ranges. Their past changes are not news, so the next does not resume. */
+  #isWidened = false;
   #focus: FeedFocus | undefined;
   #closed = false;
   #opened = false;
@@ -51,6 +54,8 @@ export class ChangeFeedClient {
   onCluster: ((id: string) => void) | undefined;
   /** Called when the cluster's store was replaced, so that the page shows stale data. */
   onReplaced: (() => void) | undefined;
+  /** Awaited before a failed feed is reopened, since the user may have lost some of the ranges. */
+  onFailure: (() => Promise<unknown>) | undefined;
 
   constructor(ranges: readonly AccessRange[]) {
     this.#ranges = ranges;
@@ -60,6 +65,14 @@ export class ChangeFeedClient {
   open(): void {
     this.#opened = true;
     void this.#run();
+  }
+
+  /** Watches other ranges from now on. */
+  setRanges(ranges: readonly AccessRange[]): void {
+    if (JSON.stringify(ranges) === JSON.stringify(this.#ranges)) return;
+    this.#isWidened ||= !containsRanges(this.#ranges, ranges);
+    this.#ranges = ranges;
+    this.#stop.abort();
   }
 
   /** The newest revision that the feed has reported; undefined before its first message. */
@@ -91,13 +104,10 @@ export class ChangeFeedClient {
     this.#stop.abort();
   }
 
-  /**
-   * Restarts the idle timer, which reopens the feed if no message arrives in time. The feed is not reopened while a
-   * request is waiting for a login, since no message can arrive then.
-   */
+  /** Restarts the idle timer, which reopens the feed if no message arrives in time. */
   #expectLine(): void {
     clearTimeout(this.#idleTimer);
-    this.#idleTimer = setTimeout(() => (isRequestAwaitingLogin() ? this.#expectLine() : this.#reopen()), idleTimeoutMs);
+    this.#idleTimer = setTimeout(() => this.#reopen(), idleTimeoutMs);
   }
 
   #reopen(): void {
@@ -110,9 +120,10 @@ export class ChangeFeedClient {
       this.#stop = new AbortController();
       const { signal } = this.#stop;
       const focus = this.#focus;
-      const since = this.#since;
+      const since = this.#isWidened ? undefined : this.#since;
       let revision = since;
       this.#since = undefined;
+      this.#isWidened = false;
       this.#expectLine();
       try {
         const proof = this.#isReplaced ? undefined : currentStoreProof();
@@ -146,6 +157,9 @@ export class ChangeFeedClient {
         if (since !== undefined && isCompactedError(error)) continue;
         const isThere = error instanceof ConsoleRequestError && !error.away;
         this.onProblem?.({ kind: isThere ? 'refused' : 'away', detail: (error as Error).message });
+        // The ranges that the user still may read continue without a gap.
+        if (isThere && error.reason === 'denied') this.#since = revision;
+        await this.onFailure?.();
       }
       clearTimeout(this.#idleTimer);
       await new Promise((resolve) => setTimeout(resolve, pauseMs));

@@ -5,7 +5,9 @@ import { prefetchRequest, consumeTokenFromUrl } from './api-client.ts';
 import { initTheme } from './theme.ts';
 
 initTheme();
-const folder = { within: { start: '' }, prefix: '', separator: storedKeySeparator(), limit: treeFirstPageSize };
-globalThis.firstAnswers = consumeTokenFromUrl().then(() =>
-  Promise.all([prefetchRequest('me', {}), prefetchRequest('folder', folder)]),
-);
+globalThis.firstAnswers = consumeTokenFromUrl().then(async () => {
+  const me = await prefetchRequest('me', {});
+  if (me?.admin !== true) return;
+  const separator = storedKeySeparator();
+  await prefetchRequest('folder', { within: { start: '' }, prefix: '', separator, limit: treeFirstPageSize });
+});

@@ -1,9 +1,10 @@
 /** Keeps the open view and key in the page's address, for links, reloads, back and forward. */
 import { useLayoutEffect, useState } from 'preact/hooks';
+import { formatPrefix, hasOpenEnd, parsePrefix } from '../../base/text/prefix.ts';
 import type { JsonBytes } from '../protocol.ts';
 import { encodeJsonBytes, toBase64, decodeJsonBytes } from './bytes.ts';
 import { useLatest, useListener } from './listeners.ts';
-import { tokenUrlHashPattern } from './session.ts';
+import { pageBasePath, tokenUrlHashPattern } from './session.ts';
 import { t } from './texts.ts';
 
 export type ViewName = keyof typeof t.views;
@@ -14,6 +15,8 @@ export interface PageRoute {
   readonly key: JsonBytes | undefined;
   /** The prefix whose table is shown in place of a key. */
   readonly prefix?: JsonBytes | undefined;
+  /** Set if the prefix was typed with neither a separator nor a star at its end. As in the commands, it is only read. */
+  readonly isOpenEnded?: boolean | undefined;
 }
 
 /**
@@ -24,7 +27,11 @@ export function parseRouteHash(hash: string): PageRoute {
   const [, view = '', text = ''] = /^#([^/]*)\/?(.*)$/s.exec(hash) ?? [];
   const [, base64] = /^\/([^/]+)$/.exec(text) ?? [];
   const key = (base64 === undefined ? undefined : decodeBinaryKey(unescaped(base64))) ?? unescaped(text);
-  if (view === 'prefix') return { view: 'keys', key: undefined, prefix: key };
+  if (view === 'prefix') {
+    if (typeof key !== 'string' || key === '') return { view: 'keys', key: undefined, prefix: key };
+    const prefix = parsePrefix(key, { allowsOpenEnd: true });
+    return { view: 'keys', key: undefined, prefix, isOpenEnded: hasOpenEnd(key) || undefined };
+  }
   return {
     view: viewNames.includes(view as ViewName) ? (view as ViewName) : 'keys',
     key: key === '' ? undefined : key,
@@ -49,17 +56,53 @@ function decodeBinaryKey(base64: string): JsonBytes | undefined {
   return typeof bytes === 'string' ? undefined : bytes;
 }
 
-export function formatRouteHash({ view, key, prefix }: PageRoute): string {
-  const [name, bytes] = prefix === undefined ? [view, key] : ['prefix', prefix];
+export function formatRouteHash({ view, key, prefix, isOpenEnded = false }: PageRoute): string {
+  const spelled = typeof prefix === 'string' && prefix !== '' && !isOpenEnded ? formatPrefix(prefix) : prefix;
+  const [name, bytes] = spelled === undefined ? [view, key] : ['prefix', spelled];
   if (bytes === undefined) return `#${name}`;
   return typeof bytes === 'string'
     ? `#${name}/${encodeURIComponent(bytes)}`
     : `#${name}//${encodeURIComponent(toBase64(decodeJsonBytes(bytes)))}`;
 }
 
-/** Removes the open view and key from the page's address. */
-export function clearPageRoute(): void {
-  history.replaceState(null, '', location.pathname);
+/**
+ * A page cannot delete entries of the browser's history. So each entry that it shows records the current visit, and the
+ * address of an earlier visit's entry is cleared when the user returns to it.
+ */
+const visitStorageKey = `console-visit${pageBasePath.slice(1)}`;
+const currentVisit = (): string => sessionStorage.getItem(visitStorageKey) ?? '0';
+/** The event dispatched on the window when the address was replaced. */
+const routeReplacedEvent = 'console-route';
+
+/** Returns the route of the current history entry, and marks that entry as shown. */
+function enterRoute(): PageRoute {
+  const isForgotten = history.state !== null && history.state !== currentVisit();
+  history.replaceState(currentVisit(), '', isForgotten ? location.pathname : location.href);
+  return parseRouteHash(location.hash);
+}
+
+/**
+ * Clears the addresses that the page has shown. A link that it has not shown yet stays, to be opened after the login.
+ * @param keep  returns what remains of the current route
+ */
+export function forgetRoutes(keep?: (route: PageRoute) => PageRoute): void {
+  const isCurrent = history.state === currentVisit();
+  sessionStorage.setItem(visitStorageKey, String(Number(currentVisit()) + 1));
+  if (history.state === null) return;
+  const hash = isCurrent && keep !== undefined ? formatRouteHash(keep(parseRouteHash(location.hash))) : '';
+  history.replaceState(currentVisit(), '', location.pathname + hash);
+  dispatchEvent(new Event(routeReplacedEvent));
+}
+
+/** Navigates from outside the views. */
+export function openRoute(route: PageRoute): void {
+  history.pushState(currentVisit(), '', formatRouteHash(route));
+  dispatchEvent(new Event(routeReplacedEvent));
+}
+
+/** While no view is shown, clears the address if the user goes back to a forgotten one. */
+export function clearForgottenRoute(): void {
+  if (history.state !== null) enterRoute();
 }
 
 /** Makes the browser ask for confirmation before closing the page, while `loses` reports unsaved work. */
@@ -86,20 +129,21 @@ export function useNavigationGuard(mustStay: () => boolean): void {
 }
 
 export function usePageRoute(): readonly [PageRoute, (route: PageRoute) => void] {
-  const [route, setPosition] = useState(() => parseRouteHash(location.hash));
+  const [route, setPosition] = useState(enterRoute);
   const follow = (): void => {
     // A URL with a new token does not change the view, in which the user may be typing.
     if (tokenUrlHashPattern.test(location.hash)) return;
-    const [next, shown] = [parseRouteHash(location.hash), formatRouteHash(route)];
+    const [next, shown] = [enterRoute(), formatRouteHash(route)];
     if (formatRouteHash(next) === shown) return;
-    if ([...navigationGuards].some(({ current }) => current())) history.pushState(null, '', shown);
+    if ([...navigationGuards].some(({ current }) => current())) history.pushState(currentVisit(), '', shown);
     else setPosition(next);
   };
   useListener('popstate', follow);
   useListener('hashchange', follow);
+  useListener(routeReplacedEvent, () => setPosition(enterRoute()));
   const go = (next: PageRoute): void => {
     // A second click on the same key adds no history entry.
-    if (formatRouteHash(next) !== location.hash) history.pushState(null, '', formatRouteHash(next));
+    if (formatRouteHash(next) !== location.hash) history.pushState(currentVisit(), '', formatRouteHash(next));
     setPosition(next);
   };
   return [route, go];

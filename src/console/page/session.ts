@@ -1,10 +1,9 @@
 /**
  * The session token. Each tab keeps its own. A tab that is new, has an expired token, or shows the login form borrows a
  * token from another tab of the same console. A logged-in tab never accepts another user's token, since it would then
- * write as a user that the page does not show. If no tab has a suitable token, the page asks for a login, and requests
- * wait until then.
+ * write as a user that the page does not show. If no tab has a suitable token, the page forgets what it showed, and
+ * asks for a login.
  */
-import type { ConsoleRequestError } from './request-error.ts';
 
 /**
  * The URL path of the page, with a trailing slash. It is not always `/`, since a proxy may serve several consoles under
@@ -69,6 +68,11 @@ export function setCurrentStoreProof(fresh: string): void {
   if (cluster === '' || fresh.startsWith(`${cluster}/`)) proof = fresh;
 }
 
+/** A proof names keys of its user, so the next user must not inherit it. */
+export function clearStoreProof(): void {
+  proof = '';
+}
+
 export const currentStoreProof = (): string | undefined => (proof === '' ? undefined : proof);
 
 /** The identity of the displayed cluster, as sent with requests. */
@@ -107,9 +111,14 @@ function restorePreviousToken(refused: string | null): boolean {
   return true;
 }
 
-export function clearSessionToken(): void {
+/** Keeps this tab from offering its token to others, and from accepting it back. */
+export function refuseCurrentToken(): void {
   const token = currentToken();
   if (token !== null) refusedTokens.add(token);
+}
+
+export function clearSessionToken(): void {
+  refuseCurrentToken();
   sessionStorage.removeItem(tokenStorageKey);
   visitor = undefined;
   loggedOut = true;
@@ -188,32 +197,3 @@ function queryOtherTabs(waitLimitMs: number, isWanted: (offer: Offer) => boolean
     channel.postMessage('wanted');
   });
 }
-
-type SignIn = (refused: ConsoleRequestError, isChange: boolean) => Promise<void>;
-let signIn: SignIn | undefined;
-
-/**
- * Sets the handler that prompts for a login when a token has expired; it resolves when there is a new token. Without a
- * handler, requests fail.
- */
-export function onSessionExpired(handler: SignIn | undefined): void {
-  signIn = handler;
-}
-
-/**
- * Resolves when the request can be retried.
- * @param isChange  the request is a write that the user is waiting for
- * @throws ConsoleRequestError if logging in is not possible
- */
-export async function renewLoginSession(refused: ConsoleRequestError, isChange: boolean): Promise<void> {
-  if (signIn === undefined) throw refused;
-  const one = { isChange };
-  waiting.add(one);
-  await signIn(refused, isChange).finally(() => waiting.delete(one));
-}
-
-/** Requests that were rejected without any effect, and are waiting for a login to be retried. */
-const waiting = new Set<{ readonly isChange: boolean }>();
-
-export const isRequestAwaitingLogin = (): boolean => waiting.size > 0;
-export const isWriteAwaitingLogin = (): boolean => [...waiting].some(({ isChange }) => isChange);

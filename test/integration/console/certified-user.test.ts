@@ -5,7 +5,7 @@ import { Client } from '../../../src/client/client.ts';
 import { Auth } from '../../../src/api/gen/methods.ts';
 import type { ClusterAccess } from '../../../src/console/access.ts';
 import { userFromTokenOrCert } from '../../../src/client/certified-user.ts';
-import { resolveUserPermissions } from '../../../src/console/methods/users.ts';
+import { resolveUserPermissions } from '../../../src/console/methods/permissions.ts';
 import { TestCA } from '../../support/certificates.ts';
 import { scratch } from '../../support/scratch.ts';
 import { openConsole } from './console-client.ts';

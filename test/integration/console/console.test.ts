@@ -1,7 +1,7 @@
 // Tests the console's access control and request validation, including protection against other sites in the browser.
 import { Duplex } from 'node:stream';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { errors, RpcError } from '../../../src/api/status.ts';
+import { Code, errors, RpcError } from '../../../src/api/status.ts';
 import type { Client } from '../../../src/client/client.ts';
 import type { HttpRequest } from '../../../src/wire/http/http.ts';
 import { request, openConsole, type ConsoleTestClient } from './console-client.ts';
@@ -135,12 +135,40 @@ it('console login fails when the cluster has no users', async () => {
 });
 
 it('a one-time invitation can be exchanged for a token only once', async () => {
-  const once = consoleClient.served.inviteOnce(consoleClient.access);
+  const once = consoleClient.served.inviteOnce(consoleClient.token);
   const enter = (): ReturnType<ConsoleTestClient['post']> =>
     consoleClient.post('enter', { once }, { authorization: '' });
   const { token } = JSON.parse((await enter()).text) as { token: string };
   expect((await consoleClient.post('counts', { ranges: [] }, { authorization: `Bearer ${token}` })).status).toBe(200);
   expect((await enter()).status).toBe(401);
+});
+
+it('a logout in the browser that tsetcd opened also ends the printed URL and its downloads', async () => {
+  const printed = consoleClient.served.invite(consoleClient.access);
+  const as = (token: string) => ({ authorization: `Bearer ${token}` });
+  await consoleClient.member.client.put('downloaded', 'value');
+  const ticket = await consoleClient.post('ticket', { what: 'value', key: 'downloaded' }, as(printed));
+  const entered = await consoleClient.post('enter', { once: consoleClient.served.inviteOnce(printed) }, as(''));
+  await consoleClient.post('logout', {}, as(JSON.parse(entered.text).token));
+  expect((await consoleClient.post('counts', { ranges: [] }, as(printed))).status).toBe(401);
+  expect((await request(consoleClient.served, JSON.parse(ticket.text).path)).status).toBe(502);
+});
+
+it('a save that reaches no member says that nothing was changed', async () => {
+  const failure = new RpcError({ code: Code.Unavailable, message: 'connect ECONNREFUSED' }, { unsent: true });
+  const client = { call: () => Promise.reject(failure) } as unknown as Client;
+  const authorization = `Bearer ${consoleClient.served.invite({ ...consoleClient.access, client })}`;
+  const { text } = await consoleClient.post('save', { key: 'a', value: '', expected: 0, ttl: 5 }, { authorization });
+  expect(text).toMatch(/The cluster does not answer.*Nothing was changed/);
+});
+
+it('a peer URL without a scheme is refused with an example', async () => {
+  const { text } = await consoleClient.post('operate', {
+    what: 'add-member',
+    peerUrls: ['10.0.0.9:2380'],
+    learner: true,
+  });
+  expect(text).toContain('such as http://');
 });
 
 it('logout does not affect other sessions that share the cluster connection', async () => {

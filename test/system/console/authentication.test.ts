@@ -104,8 +104,8 @@ describe.skipIf(browserPath === undefined)('tsetcd ui', () => {
       await tab.goto(ui.url);
       await row(tab, 'a').waitFor();
       await page.getByRole('button', { name: 'Try again' }).click();
-      await page.locator('.banner').waitFor({ state: 'detached' });
       await row(page, 'a').waitFor();
+      expect(await page.locator('.banner').count()).toBe(0);
     } finally {
       await ui.stop();
     }
@@ -174,22 +174,15 @@ describe.skipIf(browserPath === undefined)('tsetcd ui', () => {
     try {
       const { page } = await openPage(browser, ui.url);
       await row(page, 'a').click();
-      await page.route('**/api/ticket', (route) => route.abort(), { times: 1 });
-      await page.getByRole('button', { name: 'More' }).click();
-      await page.getByRole('menuitem', { name: 'Download' }).click();
-      const failure = page.locator('.banner');
-      await failure.waitFor();
       await page.getByRole('button', { name: 'Edit', exact: true }).click();
       await page.getByLabel('Value', { exact: true }).fill('half a thought');
       await withUsers(async () => {
+        await page.getByRole('heading', { name: 'Log in' }).waitFor();
+        expect(await page.locator('dialog[open]').count()).toBe(0);
+        await login(page);
         await page.getByRole('button', { name: 'Review' }).click();
         await page.getByRole('button', { name: 'Save' }).click();
-        await page.getByRole('heading', { name: 'Log in' }).waitFor();
-        // The editor is still open behind the login.
-        expect(await page.locator('dialog[open]').count()).toBe(2);
-        await login(page);
         await page.getByTestId('value').filter({ hasText: 'half a thought' }).waitFor();
-        await failure.getByRole('button', { name: 'Close' }).click();
         expect(await page.locator('.banner').count()).toBe(0);
       });
     } finally {
@@ -198,34 +191,41 @@ describe.skipIf(browserPath === undefined)('tsetcd ui', () => {
   });
 });
 
+/** Clicks Save, and lets the request reach the console only after `endAccess`. */
+async function saveAfter(page: Page, endAccess: () => Promise<void>): Promise<void> {
+  await page.getByRole('button', { name: 'Review' }).click();
+  await page.route('**/api/save', (route) => endAccess().then(() => route.continue()), { times: 1 });
+  await page.getByRole('button', { name: 'Save' }).click();
+  await page.getByRole('heading', { name: 'Log in' }).waitFor();
+}
+
 describe.skipIf(browserPath === undefined)('console login', () => {
-  it('does not replay a save that was cancelled at the login prompt', async () => {
-    const ui = await startUi(member.endpoint);
+  it('does not replay a save that was refused for lack of a session', async () => {
     await client.put('config/kept', 'as it was');
+    let saves = 0;
     try {
-      const { page } = await openPage(browser, ui.url);
-      let saves = 0;
-      page.on('request', (request) => void (request.url().endsWith('/api/save') && saves++));
-      await row(page, 'kept').click();
-      await page.getByRole('button', { name: 'Edit', exact: true }).click();
-      await page.getByLabel('Value', { exact: true }).fill('given up');
       await withUsers(async () => {
-        await page.getByRole('button', { name: 'Review' }).click();
-        await page.getByRole('button', { name: 'Save' }).click();
-        await page.getByRole('dialog', { name: 'Log in' }).getByRole('button', { name: 'Close' }).click();
+        const { page } = await openPage(browser, consoleUrl);
+        page.on('request', (request) => void (request.url().endsWith('/api/save') && saves++));
+        await login(page);
+        await row(page, 'kept').click();
+        await page.getByRole('button', { name: 'Edit', exact: true }).click();
+        await page.getByLabel('Value', { exact: true }).fill('given up');
+        const refused = page.waitForResponse('**/api/save');
+        await saveAfter(page, () => endSession(page));
+        await refused;
+        await login(page);
         const editor = page.getByRole('dialog');
         await editor.getByRole('button', { name: 'Back' }).click();
         await editor.getByRole('button', { name: 'Cancel' }).click();
         await editor.getByRole('button', { name: 'Discard' }).click();
-        await page.locator('.banner').getByRole('button', { name: 'Log in' }).click();
-        await login(page);
         await page.getByRole('button', { name: 'Log out' }).waitFor();
+        await page.context().close();
       });
       expect(saves).toBe(1);
       expect(await client.getText('config/kept')).toBe('as it was');
     } finally {
       await client.delete('config/kept');
-      await ui.stop();
     }
   });
 
@@ -240,15 +240,7 @@ describe.skipIf(browserPath === undefined)('console login', () => {
         await row(page, 'kept').click();
         await page.getByRole('button', { name: 'Edit', exact: true }).click();
         await page.getByLabel('Value', { exact: true }).fill('by root');
-        await endSession(page);
-        await page.getByRole('button', { name: 'Review' }).click();
-        await page.getByRole('button', { name: 'Save' }).click();
-        const form = page.getByRole('dialog', { name: 'Log in' });
-        await form.getByRole('button', { name: 'Close' }).click();
-        await page.getByRole('button', { name: 'Back' }).click();
-        await page.getByRole('button', { name: 'Review' }).click();
-        await page.getByRole('button', { name: 'Save' }).click();
-        await form.waitFor();
+        await saveAfter(page, () => endSession(page));
         await login(page, 'ann');
         await page.getByText('No role of ann lets it read keys').waitFor();
         expect(await page.getByText('by root').count()).toBe(0);
@@ -268,9 +260,9 @@ describe.skipIf(browserPath === undefined)('console login', () => {
       await page.getByRole('link', { name: 'Live' }).click();
       await page.getByText('Changes appear here').waitFor();
       await endSession(page);
-      await page.getByRole('dialog', { name: 'Log in' }).waitFor();
+      await page.getByText('You are logged out').waitFor();
       await login(page);
-      await page.locator('.banner').waitFor({ state: 'detached' });
+      await page.getByText('Changes appear here').waitFor();
       await page.context().close();
     });
   });
@@ -313,9 +305,9 @@ describe.skipIf(browserPath === undefined)('console login', () => {
       await row(third, 'a').waitFor();
       await third.getByRole('button', { name: 'Log out' }).click();
       await third.getByLabel('Password').waitFor();
-      for (const tab of [first, second]) await tab.getByRole('dialog', { name: 'Log in' }).waitFor();
+      for (const tab of [first, second]) await tab.getByText('You are logged out').waitFor();
       await login(second);
-      await first.locator('.banner').waitFor({ state: 'detached' });
+      await row(first, 'a').waitFor();
       await row(third, 'a').waitFor();
       await first.context().close();
     });
@@ -338,11 +330,10 @@ describe.skipIf(browserPath === undefined)('console login', () => {
       await page.getByRole('button', { name: 'Enable authentication' }).click();
       await dialog.getByRole('button', { name: 'Enable' }).click();
       for (const one of [page, other]) {
-        const form = one.getByRole('dialog', { name: 'Log in' });
-        await form.getByLabel('User').fill('root');
-        await form.getByLabel('Password').fill('secret');
-        await form.getByRole('button', { name: 'Log in' }).click();
-        await one.getByText('Authentication is disabled').waitFor({ state: 'detached' });
+        await one.getByRole('heading', { name: 'Log in' }).waitFor();
+        expect(await one.locator('body').innerText()).not.toMatch(/Authentication is disabled|logged out/);
+        await login(one);
+        await one.getByRole('button', { name: 'Disable authentication' }).waitFor();
       }
       // Once authentication is disabled, tabs that were opened with the printed URL have access again.
       await page.getByRole('button', { name: 'Disable authentication' }).click();
@@ -673,6 +664,7 @@ it.skipIf(browserPath === undefined)('the cluster page shows root a denied call 
     await page.getByRole('link', { name: 'Cluster' }).click();
     const table = page.getByRole('table', { name: 'Denied in the last hour' });
     await table.getByText('read access to the key "<b>\\xfd"').waitFor();
-    await table.getByText("tsetcd role grant-permission only-shop read $'<b>\\xfd'").waitFor();
+    await table.getByRole('button', { name: 'Grant' }).click();
+    await page.getByText('Creates the role only-shop with read access to the key "<b>\\xfd"').waitFor();
   }),
 );

@@ -108,8 +108,10 @@ describe.skipIf(browserPath === undefined).each(kinds)('console live updates aga
     const { page } = await openPage(browser, ui.url);
     await row(page, 'goes').waitFor();
     await page.getByRole('link', { name: 'Live' }).click();
+    const feedOpened = new Promise((resolve) => page.on('websocket', (socket) => socket.on('framereceived', resolve)));
     await page.reload();
     await page.getByText('Changes appear here').waitFor();
+    await feedOpened;
     await client.delete('goes');
     await client.put('comes', '');
     await page.locator('.live li', { hasText: 'comes' }).waitFor();

@@ -103,7 +103,7 @@ describe.skipIf(browserPath === undefined)("a member's console", () => {
     const { page, call } = await openAs('root', hash);
     await page.getByText(text, { exact: true }).first().waitFor();
     await call('logout');
-    await page.getByRole('dialog', { name: 'Log in' }).waitFor();
+    await page.getByRole('heading', { name: 'Log in' }).waitFor();
     await login(page, 'ann');
     await row(page, 'setting').waitFor();
     expect(`${page.url()} ${await page.locator('body').innerText()}`).not.toMatch(/vault|only for root|bob/);
@@ -126,7 +126,7 @@ describe.skipIf(browserPath === undefined)("a member's console", () => {
     const { page, call } = await openAs('bob');
     await row(page, 'setting').waitFor();
     await root.call(rpc.Auth.userChangePassword, { name: 'bob', password: 'another one' });
-    await page.getByRole('dialog', { name: 'Log in' }).waitFor();
+    await page.getByRole('heading', { name: 'Log in' }).waitFor();
     await root.call(rpc.Auth.userChangePassword, { name: 'bob', password: 'password' });
     expect(await call('key')).toBe(401);
     await page.context().close();
@@ -150,6 +150,26 @@ describe.skipIf(browserPath === undefined)("a member's console", () => {
     await root.put('app/after', '');
     await page.getByText('No role of eve lets it read keys').waitFor({ timeout: 20_000 });
     expect(await page.evaluate('window.hasLeaked')).toBe(false);
+    await page.context().close();
+  });
+
+  it('offers no revocation from the root role, and explains why root stays and a padded name is refused', async () => {
+    await root.call(rpc.Auth.roleAdd, { name: 'root' });
+    const { page } = await openAs('root', '#users');
+    const dialog = page.getByRole('dialog');
+    const roles = page.getByRole('table', { name: 'Roles' });
+    await roles.getByText('everything').first().waitFor();
+    expect(await roles.getByRole('button', { name: /^Revoke .* from root/ }).count()).toBe(0);
+    await page.getByRole('table', { name: 'Users' }).getByRole('button', { name: 'Actions: root' }).click();
+    await page.getByRole('menuitem', { name: 'Delete' }).click();
+    await dialog.getByRole('button', { name: 'Delete' }).click();
+    await dialog.getByText('the user root must exist').waitFor();
+    await page.keyboard.press('Escape');
+    await page.getByRole('button', { name: 'New user' }).click();
+    await dialog.getByLabel('User').fill('ann ');
+    for (const label of ['Password', 'Type it again']) await dialog.getByLabel(label).fill('pass');
+    await dialog.getByRole('button', { name: 'Add' }).click();
+    await dialog.getByText('begins or ends with whitespace').waitFor();
     await page.context().close();
   });
 });

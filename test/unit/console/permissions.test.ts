@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { rangesCover } from '../../../src/console/methods/users.ts';
+import { rangesCover } from '../../../src/console/bytes.ts';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 const range = (key: string, rangeEnd: string): { key: Uint8Array; rangeEnd: Uint8Array } => ({

@@ -51,6 +51,12 @@ export function useUntrackedBatches(feed: ChangeFeedClient): readonly RunningBat
 const shownBatches = new Set<string>();
 /** The event dispatched on the window when a batch is no longer shown. */
 const batchHiddenEvent = 'console-change-left';
+
+/** Called when the views are removed, so that the next ones offer the batches that this has interrupted. */
+export function forgetShownBatches(): void {
+  shownBatches.clear();
+}
+
 /** Pause before the server is asked again after a failure, ms. */
 const retryMs = 5_000;
 
@@ -61,9 +67,10 @@ export function markBatchDialogClosed(id: string): void {
   if (shownBatches.delete(id)) dispatchEvent(new Event(batchHiddenEvent));
 }
 
-/** Calls `onChanges` with this user's interrupted batches that this page does not already show. */
+/** Calls `onChanges` with this user's interrupted batches that this page does not already show. Asks again when `round` changes. */
 export function useInterruptedBatches(
   feed: ChangeFeedClient,
+  round: number,
   onChanges: (changes: readonly KeyBatchJobSummary[]) => void,
 ): void {
   const latest = useLatest(onChanges);
@@ -92,7 +99,7 @@ export function useInterruptedBatches(
       stop();
       removeEventListener(batchHiddenEvent, check);
     };
-  }, [feed]);
+  }, [feed, round]);
 }
 
 /** Returns the progress text, or a waiting message while the batch has not started. */
@@ -138,7 +145,7 @@ export function useBatchRunner(): BatchRunner {
   useUnloadWarning(() => busy);
   const run = async (change: ConsoleParams<'carryOut'>): Promise<BatchProgressMessage | undefined> => {
     const { signal } = (stopper.current = new AbortController());
-    // Lets `stop` take effect immediately, even while the request is waiting for a login.
+    // Lets `stop` take effect immediately, even while the request is waiting for another tab's token.
     const stopped = new Promise<never>((_, reject) =>
       signal.addEventListener('abort', () => reject(signal.reason as Error)),
     );

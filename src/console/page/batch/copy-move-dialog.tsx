@@ -4,7 +4,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { parsePrefix } from '../../../base/text/prefix.ts';
 import { type BatchPlan, type JsonBytes, type CopyMoveBatch, type KeyBatchJobSummary } from '../../protocol.ts';
 import { markBatchDialogClosed, formatBatchProgress, useBatchRunner } from './batch.ts';
-import { toDisplayString } from '../bytes.ts';
+import { spellPrefix, toDisplayString } from '../bytes.ts';
 import { KeyNameList, SkippedKeys } from './key-name-list.tsx';
 import { isCompactedError } from '../request-error.ts';
 import { useNavigationGuard } from '../route.ts';
@@ -29,7 +29,8 @@ export interface CopyMoveDialogProps {
 
 export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps): JSX.Element {
   const { about, button, planned, halfway } = t.transfer[what];
-  const [to, setTo] = useState(typeof from === 'string' ? from : '');
+  const source = one ? from : spellPrefix(from);
+  const [to, setTo] = useState(typeof source === 'string' ? source : '');
   const [includeLeased, setIncludeLeased] = useState(false);
   const [plan, setPlan] = useState<BatchPlan & { readonly overwrite: boolean }>();
   const { isBusy: planning, error, attempt } = useAction();
@@ -82,7 +83,7 @@ export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps
   const progress = formatBatchProgress(state, counted);
   const next = !isHalfway ? button : returning ? t.transfer.goBack : t.transfer.goOn;
   return (
-    <Dialog title={`${button}: ${toDisplayString(from)}`} onClose={close}>
+    <Dialog title={`${button}: ${toDisplayString(source)}`} onClose={close}>
       <Form onSubmit={() => (ready ? carryOut(plan, plan.overwrite, returning) : attempt(() => planBatch(false)))}>
         <p>{about}</p>
         <Field
@@ -105,8 +106,9 @@ export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps
         {!begun && <PlanNotices {...plan} />}
         {ready && !one && !begun && (
           <>
+            {plan.overwritten !== undefined && <Notice>{t.transfer.overwrites(plan.overwritten.count)}</Notice>}
             <p>{planned(plan.total)}</p>
-            <KeyNameList keys={plan.keys} total={plan.total} />
+            <KeyNameList keys={plan.keys} total={plan.total} overwritten={plan.overwritten?.keys} />
           </>
         )}
         {plan !== undefined && plan.conflicts > 0 && (
@@ -130,7 +132,7 @@ export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps
           close={writing ? t.batch.stop : begun ? t.close : t.cancel}
           onClose={close}
           submit={isOver || isForgotten ? undefined : planning ? t.edit.checking : writing ? progress : next}
-          disabled={busy || to === '' || to === from}
+          disabled={busy || to === '' || to === source}
         >
           {plan !== undefined && plan.conflicts > 0 && plan.leasedConflicts === undefined && (
             <button type="button" class="danger" disabled={busy} onClick={() => attempt(() => planBatch(true))}>

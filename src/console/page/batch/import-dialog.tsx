@@ -1,7 +1,7 @@
 /** Imports a file of keys. The server reads it, with the readers of `tsetcd import`. */
 import type { JSX } from 'preact';
 import { useRef, useState } from 'preact/hooks';
-import { parsePrefix } from '../../../base/text/prefix.ts';
+import { formatPrefix, parsePrefix } from '../../../base/text/prefix.ts';
 import { type ImportBatch, importFileBytesMax } from '../../protocol.ts';
 import { formatByteSize, toBase64 } from '../bytes.ts';
 import { Checkbox, Field, Select } from '../controls.tsx';
@@ -12,7 +12,7 @@ import { PreviewDialog, type PreviewDialogProps } from './preview-dialog.tsx';
 export function ImportDialog(props: { prefix: string; onClose: PreviewDialogProps['onClose'] }): JSX.Element {
   const picker = useRef<HTMLInputElement>(null);
   const [format, setFormat] = useState<keyof typeof t.import.formats>('');
-  const [prefix, setPrefix] = useState(props.prefix);
+  const [prefix, setPrefix] = useState(props.prefix && formatPrefix(props.prefix));
   const [overwrite, setOverwrite] = useState(false);
   const [includeLeased, setIncludeLeased] = useState(false);
   const [flatten, setFlatten] = useState(false);
@@ -26,13 +26,11 @@ export function ImportDialog(props: { prefix: string; onClose: PreviewDialogProp
       throw new Error(t.import.changed);
     });
     const content = { base64: toBase64(new Uint8Array(bytes)) };
-    // The prefix is optional, and the tree's own needs no check.
-    const target = prefix === '' || prefix === props.prefix ? prefix : parsePrefix(prefix);
     return {
       what: 'import',
       name: file.name,
       content,
-      prefix: target,
+      prefix: prefix && parsePrefix(prefix),
       overwrite,
       includeLeased,
       flatten,

@@ -1,10 +1,10 @@
 /** Runs actions on keys and prefixes from all views, with one dialog at a time. */
 import { createContext, type JSX } from 'preact';
-import { useState } from 'preact/hooks';
+import { useContext, useState } from 'preact/hooks';
 import type { KeyBatchJobSummary, JsonBytes } from '../../protocol.ts';
 import { jsonPrefixRange } from '../bytes.ts';
 import { DeleteKeysDialog, type DeleteKeysDialogProps } from './delete-dialog.tsx';
-import { EditDialog } from '../value/edit-dialog.tsx';
+import { EditorContext } from '../value/editor-host.tsx';
 import { CopyMoveDialog, type CopyMoveDialogProps } from './copy-move-dialog.tsx';
 import { CompareDialog } from './compare-dialog.tsx';
 import { ImportDialog } from './import-dialog.tsx';
@@ -41,13 +41,18 @@ export interface KeyActionsOptions {
   readonly onPrefix: (prefix: JsonBytes) => void;
   /** Called after many keys were written or deleted. */
   readonly onDone: () => void;
-  /** Called with a deletion, rename, restore or import, whose undo is offered at once. */
+  /** Called with a deletion, copy, rename, restore or import, whose undo is offered at once. */
   readonly onDeleted: (job: KeyBatchJobSummary) => void;
 }
 
 export function useKeyActions({ chosen, onChoose, onPrefix, onDone, onDeleted }: KeyActionsOptions): KeyActions {
-  const [action, start] = useState<KeyAction>();
-  const close = (): void => start(undefined);
+  const [action, setAction] = useState<KeyAction>();
+  const openEditor = useContext(EditorContext);
+  const start = (next: KeyAction): void =>
+    next.what === 'create'
+      ? openEditor({ pair: undefined, prefix: next.prefix, onClose: (saved) => saved !== undefined && onChoose(saved) })
+      : setAction(next);
+  const close = (): void => setAction(undefined);
   const removed = (done: KeyBatchJobSummary | undefined): void => {
     applied(done);
     if (done?.batch.what === 'delete' && chosen !== undefined && isKeyInAccessRanges(chosen, done.batch.ranges))
@@ -63,16 +68,6 @@ export function useKeyActions({ chosen, onChoose, onPrefix, onDone, onDeleted }:
     start,
     dialog: (
       <>
-        {action?.what === 'create' && (
-          <EditDialog
-            pair={undefined}
-            prefix={action.prefix}
-            onClose={(saved) => {
-              close();
-              if (saved !== undefined) onChoose(saved);
-            }}
-          />
-        )}
         {action?.what === 'delete' && <DeleteKeysDialog {...action} onClose={removed} />}
         {action?.what === 'import' && <ImportDialog prefix={action.prefix} onClose={applied} />}
         {action?.what === 'restore' && <RestoreDialog prefix={action.prefix} onClose={applied} />}
@@ -84,7 +79,7 @@ export function useKeyActions({ chosen, onChoose, onPrefix, onDone, onDeleted }:
               close();
               if (to === undefined) return;
               onDone();
-              if (job !== undefined && action.what === 'move' && !action.one) onDeleted(job);
+              if (job !== undefined && (action.what === 'copy' || !action.one)) onDeleted(job);
               if (action.one) onChoose(to);
               else if (
                 action.what === 'move' &&

@@ -24,7 +24,8 @@ export function PreviewDialog({ title, button, children, readBatch, onClose }: P
     const batch = await readBatch();
     setPlanned({ batch, plan: await callConsoleApi('plan', { ...batch, withDiff: true }, unmounted) });
   };
-  const { diff } = planned?.plan ?? {};
+  const { diff, total, notes = {} } = planned?.plan ?? {};
+  const isAllSkipped = total === 0 && Object.keys(notes).length > 0;
   return (
     <BatchDialog
       wide
@@ -43,7 +44,10 @@ export function PreviewDialog({ title, button, children, readBatch, onClose }: P
           </fieldset>
           {planned?.batch.what === 'rollback' && <p>{t.restore.chosen(planned.batch.to)}</p>}
           <PlanNotices {...planned?.plan} />
-          {diff !== undefined && phase !== 'over' && <KeyDiffs diffs={diff} labels={t.changes.planned} />}
+          {isAllSkipped && <p role="status">{t.changes.onlySkipped}</p>}
+          {diff !== undefined && !isAllSkipped && phase !== 'over' && (
+            <KeyDiffs diffs={diff} labels={t.changes.planned} />
+          )}
           <ErrorNotice error={error} compacted={t.restore.compacted} />
         </>
       )}

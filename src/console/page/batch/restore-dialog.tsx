@@ -1,7 +1,7 @@
 /** Restores the keys of a prefix to a time or a revision, as `tsetcd rollback` does. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { parsePrefix } from '../../../base/text/prefix.ts';
+import { formatPrefix, parsePrefix } from '../../../base/text/prefix.ts';
 import type { JsonBytes, RollbackBatch } from '../../protocol.ts';
 import { callConsoleApi } from '../api-client.ts';
 import { toDisplayString } from '../bytes.ts';
@@ -30,7 +30,7 @@ export function RestoreDialog(props: { prefix: JsonBytes; onClose: PreviewDialog
         label={t.restore.prefix}
         class="mono"
         autoFocus
-        value={typed ?? (typeof props.prefix === 'string' ? props.prefix || '*' : toDisplayString(props.prefix))}
+        value={typed ?? (typeof props.prefix === 'string' ? formatPrefix(props.prefix) : toDisplayString(props.prefix))}
         readOnly={typeof props.prefix !== 'string'}
         onInput={setTyped}
       />

@@ -42,14 +42,16 @@ export interface UndoBars {
 /**
  * Shows a bar for each of the latest deletions and for each interrupted change. An older bar stays while its undo is
  * running, since removing it would stop the undo halfway. The result of an undo stays until the `view` changes.
+ * @param losses  how often the user has lost a permission. Bars name keys, so they are then removed.
  */
-export function useUndoBars(feed: ChangeFeedClient, view: string): UndoBars {
+export function useUndoBars(feed: ChangeFeedClient, view: string, losses: number): UndoBars {
   const unfollowed = useUntrackedBatches(feed);
   const [offers, setOffers] = useState<readonly UndoOffer[]>([]);
   const [version, setVersion] = useState(0);
   const [finished, setFinished] = useState(0);
   useEffect(() => setOffers((before) => before.filter(({ state }) => state !== 'over')), [view]);
-  useInterruptedBatches(feed, (changes) =>
+  useEffect(() => setOffers((before) => before.filter(({ state }) => state === 'begun')), [losses]);
+  useInterruptedBatches(feed, losses, (changes) =>
     setOffers((before) => {
       const kept = before.filter(
         ({ change, isOwn, state }) => isOwn || state !== 'offered' || changes.some(({ id }) => id === change.id),

@@ -1,13 +1,14 @@
 /** The menu of a folder or key in the tree. */
 import type { JSX } from 'preact';
 import { useContext } from 'preact/hooks';
+import type { AccessRange } from '../../protocol.ts';
 import { KeyActionContext, type KeyActionScope } from '../batch/key-actions.tsx';
-import { toDisplayString } from '../bytes.ts';
+import { jsonPrefixRange, toDisplayString } from '../bytes.ts';
 import { treeFirstPageSize } from './first-page-size.ts';
 import { ActionMenu, type MenuItem, type ActionMenuProps } from '../menu.tsx';
 import { startDownload } from '../api-client.ts';
 import { t } from '../texts.ts';
-import { isWholeKeyspace, isPrefixJsonRange, treeNodeRange, type KeyTreeNode } from './tree-node.ts';
+import { containsRanges, isWholeKeyspace, isPrefixJsonRange, treeNodeRange, type KeyTreeNode } from './tree-node.ts';
 
 export interface TreeRowMenuProps {
   readonly node: KeyTreeNode;
@@ -28,24 +29,31 @@ export function TreeRowMenu({ node, position, onJump, onClose }: TreeRowMenuProp
 /** Whether a folder has more than its first page. */
 const isLong = (node: KeyTreeNode): boolean => node.from !== undefined || (node.count ?? 0) > treeFirstPageSize;
 
-export function buildMenuItems(node: KeyTreeNode, { start, mayWrite }: KeyActionScope): MenuItem[] {
+/** @param ranges  the parts of the node that the user may read */
+export function buildMenuItems(
+  node: KeyTreeNode,
+  { start, mayWrite }: KeyActionScope,
+  ranges: readonly AccessRange[] = [treeNodeRange(node)],
+): MenuItem[] {
   const { key, folder, within } = node;
-  const ranges = [treeNodeRange(node)];
-  const items: MenuItem[] = [{ label: t.tree.export, run: () => void startDownload({ what: 'export', ranges }) }];
-  if (folder && isPrefixJsonRange(within))
-    items.push({ label: t.compare.menu, run: () => start({ what: 'compare', prefix: key }) });
+  const isWhole = folder && containsRanges(ranges, [jsonPrefixRange(key)]);
+  const isPrefix = isWhole && isPrefixJsonRange(within);
+  const items: MenuItem[] = [];
+  if (ranges.length > 0)
+    items.push({ label: t.tree.export, run: () => void startDownload({ what: 'export', ranges }) });
+  if (isPrefix) items.push({ label: t.compare.menu, run: () => start({ what: 'compare', prefix: key }) });
   if (!mayWrite) return items;
   if (folder && typeof key === 'string')
     items.unshift({ label: t.tree.newHere, run: () => start({ what: 'create', prefix: key }) });
-  if (!folder || isPrefixJsonRange(within))
+  if (!folder || isPrefix)
     items.push(
       { label: t.tree.copy, run: () => start({ what: 'copy', from: key, one: !folder }) },
       { label: t.tree.move, run: () => start({ what: 'move', from: key, one: !folder }) },
     );
   if (folder && typeof key === 'string')
     items.push({ label: t.import.menu, run: () => start({ what: 'import', prefix: key }) });
-  if (folder) items.push({ label: t.restore.menu, run: () => start({ what: 'restore', prefix: key }) });
-  if (!folder || !isWholeKeyspace(within))
+  if (isWhole) items.push({ label: t.restore.menu, run: () => start({ what: 'restore', prefix: key }) });
+  if (ranges.length > 0 && (!folder || !isWholeKeyspace(within)))
     items.push({ label: t.tree.delete, danger: true, run: () => start({ what: 'delete', ranges }) });
   return items;
 }

@@ -105,6 +105,17 @@ export function isKeyInJsonRange(key: JsonBytes, { start, end }: JsonKeyRange): 
 export const isKeyInAccessRanges = (key: JsonBytes, ranges: readonly AccessRange[]): boolean =>
   ranges.some((range) => (range.single === true ? jsonBytesEqual(range.start, key) : isKeyInJsonRange(key, range)));
 
+/** Whether each of the `inner` ranges lies within one of the `outer` ones. */
+export function containsRanges(outer: readonly AccessRange[], inner: readonly AccessRange[]): boolean {
+  const contains = ({ start, end, single }: AccessRange, range: AccessRange): boolean =>
+    single !== true &&
+    compareJsonBytes(start, range.start) <= 0 &&
+    (end === undefined || (range.end !== undefined && compareJsonBytes(range.end, end) <= 0));
+  return inner.every((range) =>
+    range.single === true ? isKeyInAccessRanges(range.start, outer) : outer.some((one) => contains(one, range)),
+  );
+}
+
 /** Returns the intersection of two ranges. A role may allow only a part of a folder. */
 export function intersectJsonRanges(a: JsonKeyRange, b: JsonKeyRange): JsonKeyRange {
   const start = compareJsonBytes(a.start, b.start) >= 0 ? a.start : b.start;

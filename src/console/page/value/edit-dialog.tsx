@@ -1,6 +1,6 @@
 /** Edits a key: validates the text, shows the diff, and writes only if the key was not modified concurrently. */
 import type { JSX } from 'preact';
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { JsonBytes, JsonKeyValue } from '../../protocol.ts';
 import { toDisplayString } from '../bytes.ts';
 import type { TextEditor } from '../editor.ts';
@@ -8,7 +8,6 @@ import { findJsonSyntaxError, guessTextLanguage, intendedLanguage, type TextLang
 import { type KeyExpiry, KeyExpiryFields, parseKeyExpiry } from './key-expiry-fields.tsx';
 import { useNavigationGuard } from '../route.ts';
 import { WriteReview } from './write-review.tsx';
-import { isWriteAwaitingLogin } from '../session.ts';
 import { type EditableText, toEditableText } from './editable-text.ts';
 import { hasConflictMarkers, mergeTexts } from './text-merge.ts';
 import { TextField } from './text-field.tsx';
@@ -24,10 +23,20 @@ export interface EditDialogProps {
   readonly prefix?: string;
   /** The initial value of a new key, copied from another key. */
   readonly value?: string;
+  readonly hidden: boolean;
+  /** Once set, the dialog stays only if it has unsaved text. */
+  readonly closesIfUnchanged: boolean;
   readonly onClose: (saved: JsonBytes | undefined) => void;
 }
 
-export function EditDialog({ pair, prefix = '', value = '', onClose }: EditDialogProps): JSX.Element {
+export function EditDialog({
+  pair,
+  prefix = '',
+  value = '',
+  hidden,
+  closesIfUnchanged,
+  onClose,
+}: EditDialogProps): JSX.Element {
   /** The version that the edited text is based on. After a merge, this is the other writer's version. */
   const [base, setBase] = useState(pair);
   /** The number of conflicts of the last merge. */
@@ -44,8 +53,7 @@ export function EditDialog({ pair, prefix = '', value = '', onClose }: EditDialo
   const [reviewed, setReviewed] = useState<string>();
   const [error, setError] = useState('');
   const [leaving, setLeaving] = useState(false);
-  const [isSent, setSent] = useState(false);
-  const mayBeStored = isSent && !isWriteAwaitingLogin();
+  const [mayBeStored, setSent] = useState(false);
   const editor = useRef<TextEditor>(null);
   /** Aborts the running check. */
   const [checking, setChecking] = useState<AbortController>();
@@ -102,8 +110,12 @@ export function EditDialog({ pair, prefix = '', value = '', onClose }: EditDialo
     setOutdated(false);
     setReviewed(undefined);
   };
+  const hasUnsavedText = (): boolean => editor.current?.changed === true || name !== prefix;
+  useLayoutEffect(() => {
+    if (closesIfUnchanged && !hasUnsavedText()) onClose(undefined);
+  }, [closesIfUnchanged, hidden]);
   const mustStay = (): boolean => {
-    const isChanged = editor.current?.changed === true || name !== prefix;
+    const isChanged = hasUnsavedText();
     if (isChanged) setLeaving(true);
     return isChanged;
   };
@@ -114,6 +126,7 @@ export function EditDialog({ pair, prefix = '', value = '', onClose }: EditDialo
   return (
     <Dialog
       wide
+      hidden={hidden}
       title={pair === undefined ? t.edit.newTitle : `${t.edit.title}: ${toDisplayString(pair.key)}`}
       onClose={leave}
     >

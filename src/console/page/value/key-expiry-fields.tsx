@@ -1,6 +1,6 @@
 /** Asks how long a key is kept: until it is deleted, for a time, or as long as a lease. */
 import type { JSX } from 'preact';
-import type { ConsoleParams } from '../../protocol.ts';
+import { type ConsoleParams, ttlSecondsMax } from '../../protocol.ts';
 import { Input, Select } from '../controls.tsx';
 import { t } from '../texts.ts';
 
@@ -22,7 +22,8 @@ export function parseKeyExpiry({ kind, text }: KeyExpiry): Pick<ConsoleParams<'s
   }
   const [, days = 0, hours = 0, minutes = 0, seconds = 0] = durationPattern.exec(text.trim()) ?? [];
   const ttl = 86_400 * Number(days) + 3600 * Number(hours) + 60 * Number(minutes) + Number(seconds);
-  if (!Number.isSafeInteger(ttl) || ttl < 1) throw new Error(t.life.noTime);
+  if (ttl > ttlSecondsMax) throw new Error(t.life.tooLong);
+  if (ttl < 1) throw new Error(t.life.noTime);
   return { ttl };
 }
 

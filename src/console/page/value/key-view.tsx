@@ -5,7 +5,7 @@ import type { ConsoleResponse, JsonBytes, JsonKeyValue, DisplayedKeyRevision } f
 import { KeyActionContext } from '../batch/key-actions.tsx';
 import { jsonBytesMapKey, toDisplayString, jsonBytesEqual, formatByteSize, formatSecondsAsDuration } from '../bytes.ts';
 import type { ChangeFeedClient } from '../feed.ts';
-import { EditDialog } from './edit-dialog.tsx';
+import { EditorContext } from './editor-host.tsx';
 import { HistoryView } from './history-view.tsx';
 import { KeyMenu } from './key-menu.tsx';
 import { callConsoleApi } from '../api-client.ts';
@@ -20,7 +20,6 @@ import {
   usePolling,
   useShortcuts,
 } from '../components.tsx';
-import {} from '../listeners.ts';
 import { t } from '../texts.ts';
 import { ValueView } from './value-view.tsx';
 
@@ -64,12 +63,21 @@ export function KeyView({ name, readOnlyReason, feed, onShown }: KeyViewProps): 
   const { start } = useContext(KeyActionContext);
   const change = useLatestKeyChange(name, feed);
   const [tab, setTab] = useState<Tab>('value');
-  const [edited, setEdited] = useState<JsonKeyValue>();
+  const openEditor = useContext(EditorContext);
+  const [isEditing, setEditing] = useState(false);
   const pair = found?.pair !== undefined && jsonBytesEqual(found.pair.key, name) ? found.pair : undefined;
   const editable = pair !== undefined && whyNotEditable(pair) === undefined;
   const edit = async (): Promise<void> => {
     const now = (await newest())?.pair;
-    if (now !== undefined && whyNotEditable(now) === undefined) setEdited(now);
+    if (now === undefined || whyNotEditable(now) !== undefined) return;
+    setEditing(true);
+    openEditor({
+      pair: now,
+      onClose(saved) {
+        setEditing(false);
+        if (saved !== undefined) reload();
+      },
+    });
   };
   useEffect(() => {
     onShown(pair === undefined ? undefined : { key: name, revision: pair.modRevision });
@@ -98,7 +106,7 @@ export function KeyView({ name, readOnlyReason, feed, onShown }: KeyViewProps): 
       ) : (
         <KeyMetadataList pair={pair} ttl={ttl} />
       )}
-      {change !== undefined && !isReading && edited === undefined && isShownKeyStale(change, found, pair) && (
+      {change !== undefined && !isReading && !isEditing && isShownKeyStale(change, found, pair) && (
         <Notice action={{ label: t.key.show, run: reload }}>
           {change.deleted ? t.key.deleted(change.revision) : t.key.changed(change.revision)}
         </Notice>
@@ -127,15 +135,6 @@ export function KeyView({ name, readOnlyReason, feed, onShown }: KeyViewProps): 
         <ValueView key={`${jsonBytesMapKey(name)}@${pair.modRevision}`} pair={pair} kind={kind} />
       )}
       {tab === 'history' && <HistoryView name={name} now={pair} readOnly={readOnly} onRestored={reload} />}
-      {edited !== undefined && (
-        <EditDialog
-          pair={edited}
-          onClose={(saved) => {
-            setEdited(undefined);
-            if (saved !== undefined) reload();
-          }}
-        />
-      )}
     </section>
   );
 }

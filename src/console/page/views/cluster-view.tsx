@@ -99,7 +99,7 @@ export function ClusterView({ me, cluster }: { me: CurrentUserInfo; cluster: Pol
           </>
         )}
       </DataTable>
-      <DeniedCalls denials={state.denials} />
+      <DeniedCalls denials={state.denials} mayGrant={mayAct} onChanged={reload} />
       <BusiestClients clients={state.clients} />
       <h2>{t.cluster.plots}</h2>
       <p class="quiet">{t.cluster.plotAbout(state.revision)}</p>

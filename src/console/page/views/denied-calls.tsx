@@ -1,11 +1,15 @@
 /** The table of calls that lacked a permission. Members report them only to administrators. */
 import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
 import type { ClusterOverview } from '../../protocol.ts';
-import { formatSecondsAsDuration } from '../bytes.ts';
+import { callConsoleApi } from '../api-client.ts';
+import { formatSecondsAsDuration, toDisplayString } from '../bytes.ts';
+import { ConfirmDialog, Notice } from '../components.tsx';
 import { formatThousands, t } from '../texts.ts';
 import { type Column, DataTable } from '../table/data-table.tsx';
 
 type Denial = NonNullable<ClusterOverview['denials']>[number];
+type AdvisedGrant = NonNullable<Denial['grant']>;
 
 const labels = t.cluster.denials;
 
@@ -17,31 +21,76 @@ const columns: readonly Column<Denial>[] = [
   })),
   { label: labels.count, sortKey: (d) => d.count, cell: (d) => formatThousands(d.count) },
   { label: labels.age, sortKey: (d) => d.ageSeconds, cell: (d) => formatSecondsAsDuration(d.ageSeconds) },
-  {
-    label: labels.commands,
-    sortKey: (d) => d.commands.join('\n'),
-    cell: (d) =>
-      d.isAllowedNow
-        ? labels.allowed
-        : d.commands.map((command) => (
-            <div key={command}>
-              <code>{command}</code>
-            </div>
-          )),
-  },
 ];
 
-export function DeniedCalls({ denials = [] }: Pick<ClusterOverview, 'denials'>): JSX.Element | null {
-  if (denials.length === 0) return null;
+export interface DeniedCallsProps extends Pick<ClusterOverview, 'denials'> {
+  readonly mayGrant: boolean;
+  readonly onChanged: () => void;
+}
+
+export function DeniedCalls({ denials = [], mayGrant, onChanged }: DeniedCallsProps): JSX.Element {
+  const [chosen, setChosen] = useState<AdvisedGrant>();
+  const remedy: Column<Denial> = {
+    label: labels.remedy,
+    sortKey: ({ grant }) => grant?.role ?? '',
+    cell({ isAllowedNow, userExists, grant }) {
+      if (isAllowedNow) return labels.allowed;
+      if (grant === undefined) return userExists ? labels.noAdvice : labels.noUser;
+      return (
+        <button type="button" disabled={!mayGrant} onClick={() => setChosen(grant)}>
+          {labels.grant}…
+        </button>
+      );
+    },
+  };
   return (
-    <DataTable
-      title={labels.title}
-      rows={denials}
-      columns={columns}
-      initialOrder={{ column: labels.age, descending: false }}
-      nameOf={({ user, call, needs }) => JSON.stringify([user, call, needs])}
-      actions={undefined}
-      empty=""
-    />
+    <>
+      {denials.length > 0 && (
+        <DataTable
+          title={labels.title}
+          rows={denials}
+          columns={[...columns, remedy]}
+          initialOrder={{ column: labels.age, descending: false }}
+          nameOf={({ user, call, needs }) => JSON.stringify([user, call, needs])}
+          actions={undefined}
+          empty=""
+        />
+      )}
+      {chosen !== undefined && (
+        <GrantDialog
+          grant={chosen}
+          onClose={() => {
+            setChosen(undefined);
+            onChanged();
+          }}
+        />
+      )}
+    </>
+  );
+}
+
+/** Previews a grant, with everybody who gains access by it. */
+function GrantDialog({ grant, onClose }: { grant: AdvisedGrant; onClose: () => void }): JSX.Element {
+  const { user, role, isNewRole, key, rangeEnd, otherUsers } = grant;
+  const [userName, roleName] = [toDisplayString(user), toDisplayString(role)];
+  const run = async (unmounted: AbortSignal): Promise<undefined> => {
+    const range = { start: { base64: key }, end: { base64: rangeEnd }, single: rangeEnd === '' };
+    const permission = { type: grant.permission, range };
+    await callConsoleApi('administer', { what: isNewRole ? 'add-role' : 'grant', role, permission }, unmounted);
+    if (isNewRole) await callConsoleApi('administer', { what: 'give-role', name: user, role });
+  };
+  const access = labels.access(t.users.types[grant.permission], grant.range);
+  return (
+    <ConfirmDialog
+      title={labels.grantTitle(userName)}
+      about={isNewRole ? labels.newRole(roleName, access, userName) : labels.existingRole(roleName, access)}
+      button={labels.grant}
+      danger={otherUsers !== ''}
+      run={run}
+      onClose={onClose}
+    >
+      {otherUsers !== '' && <Notice kind="bad">{labels.shared(otherUsers, userName)}</Notice>}
+      {otherUsers === '' && !isNewRole && <p>{labels.unshared(userName)}</p>}
+    </ConfirmDialog>
   );
 }

@@ -9,7 +9,7 @@ import type {
   DisplayedKeyRevision,
 } from '../../protocol.ts';
 import { type KeyAction, KeyActionContext, parentKeyPrefix, useKeyActions } from '../batch/key-actions.tsx';
-import { jsonBytesMapKey, jsonPrefixRange } from '../bytes.ts';
+import { jsonBytesMapKey, jsonPrefixRange, spellPrefix, toDisplayString } from '../bytes.ts';
 import type { ChangeFeedClient } from '../feed.ts';
 import { storedKeySeparator } from '../tree/separator.ts';
 import { JumpToKeyDialog } from '../tree/jump-dialog.tsx';
@@ -24,7 +24,7 @@ import { SearchForm, SearchView } from './search-view.tsx';
 import { SelectionBar } from '../tree/selection-bar.tsx';
 import { useTreeSelection } from '../tree/selection.ts';
 import { prefetchedResponse, callConsoleApi } from '../api-client.ts';
-import { EscapedBytes, useShortcuts } from '../components.tsx';
+import { EscapedBytes, KeyLink, Notice, useShortcuts } from '../components.tsx';
 import { t } from '../texts.ts';
 import { KeyTreeModel, type KeyTreeDataSource } from '../tree/tree-model.ts';
 import { createTreeNode, isKeyInAccessRanges, treeNodeRange, type KeyTreeNode } from '../tree/tree-node.ts';
@@ -35,6 +35,8 @@ export interface KeysViewProps {
   readonly feed: ChangeFeedClient;
   readonly chosen: JsonBytes | undefined;
   readonly prefix: JsonBytes | undefined;
+  /** See `PageRoute`. */
+  readonly isOpenEnded: boolean;
   readonly onPrefix: (prefix: JsonBytes) => void;
   readonly onChoose: (key: JsonBytes | undefined) => void;
   readonly onDeleted: (job: KeyBatchJobSummary) => void;
@@ -47,6 +49,7 @@ export function KeysView({
   feed,
   chosen,
   prefix,
+  isOpenEnded,
   onPrefix,
   onChoose,
   onDeleted,
@@ -88,7 +91,10 @@ export function KeysView({
     event.preventDefault();
     create();
   });
-  const pattern = useMemo(() => (search === undefined ? undefined : compileMatchPattern(search.query)), [search]);
+  const pattern = useMemo(() => {
+    const query = search?.query;
+    return query && compileMatchPattern(query.text.includes('*') ? { ...query, kind: 'glob' } : query);
+  }, [search]);
   const view = (
     <div class={`keys ${chosen !== undefined ? 'with-key' : prefix !== undefined ? 'with-prefix' : ''}`}>
       <div class="side">
@@ -128,7 +134,15 @@ export function KeysView({
       <div class="main">
         <Breadcrumbs path={chosen ?? prefix ?? ''} separator={tree.model.separator} onPrefix={onPrefix} />
         {chosen === undefined ? (
-          <ChosenPrefix key={changes} me={me} feed={feed} prefix={prefix ?? ''} onChoose={onChoose} />
+          <ChosenPrefix
+            key={changes}
+            me={me}
+            feed={feed}
+            prefix={prefix ?? ''}
+            isOpenEnded={isOpenEnded}
+            onPrefix={onPrefix}
+            onChoose={onChoose}
+          />
         ) : (
           <MatchPattern.Provider value={search?.query.values === true ? pattern : undefined}>
             <button type="button" class="back" onClick={() => onChoose(undefined)}>
@@ -220,18 +234,20 @@ function TreeBar({ tree, onCreate }: { tree: Tree; onCreate: (() => void) | unde
   );
 }
 
-function ChosenPrefix({ me, ...props }: Omit<KeyTableProps, 'ranges'> & { me: CurrentUserInfo }): JSX.Element {
+type ChosenPrefixProps = Omit<KeyTableProps, 'ranges'> & Pick<KeysViewProps, 'me' | 'isOpenEnded' | 'onPrefix'>;
+
+function ChosenPrefix({ me, isOpenEnded, onPrefix, ...props }: ChosenPrefixProps): JSX.Element {
   const { prefix } = props;
   const actions = useContext(KeyActionContext);
   const within = jsonPrefixRange(prefix);
   const ranges = clipRanges(me.roots, within);
   const node = createTreeNode({ key: prefix, folder: true, parent: undefined, within, depth: 0 });
-  const items = buildMenuItems(node, actions);
+  const items = buildMenuItems(node, { ...actions, mayWrite: actions.mayWrite && !isOpenEnded }, ranges);
   return (
     <>
       <div class="bar">
         <h1 class={prefix === '' ? 'space' : 'space mono'}>
-          {prefix === '' ? t.tree.root : <EscapedBytes value={prefix} />}
+          {prefix === '' ? t.tree.root : <EscapedBytes value={isOpenEnded ? prefix : spellPrefix(prefix)} />}
         </h1>
         {[t.import, t.restore, t.compare].map(({ menu, short }) => {
           const item = items.find(({ label }) => label === menu);
@@ -243,8 +259,15 @@ function ChosenPrefix({ me, ...props }: Omit<KeyTableProps, 'ranges'> & { me: Cu
             )
           );
         })}
-        <MenuButton label={t.table.menu} items={items} />
+        {items.length > 0 && <MenuButton label={t.table.menu} items={items} />}
       </div>
+      {isOpenEnded && actions.mayWrite && typeof prefix === 'string' && (
+        <Notice>
+          {t.table.openEnded(toDisplayString(prefix))}{' '}
+          <KeyLink name={prefix + storedKeySeparator()} onChoose={onPrefix} />{' '}
+          <KeyLink name={spellPrefix(prefix)} onChoose={() => onPrefix(prefix)} />
+        </Notice>
+      )}
       <KeyTable key={JSON.stringify([prefix, ranges])} ranges={ranges} {...props} />
     </>
   );

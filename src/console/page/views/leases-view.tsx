@@ -3,13 +3,13 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ConsoleResponse, JsonBytes, CurrentUserInfo } from '../../protocol.ts';
 import { jsonBytesMapKey, formatSecondsAsDuration, toDisplayString } from '../bytes.ts';
-import { KeyNameList } from '../batch/key-name-list.tsx';
 import { callConsoleApi } from '../api-client.ts';
 import { type Column, DataTable } from '../table/data-table.tsx';
 import { ValuePreview } from '../value/highlight.tsx';
-import { ConfirmDialog, ErrorNotice, EscapedBytes, KeyLink, useClockSeconds, usePolling } from '../components.tsx';
+import { ErrorNotice, EscapedBytes, KeyLink, useClockSeconds, usePolling } from '../components.tsx';
 import { t } from '../texts.ts';
-import { useOperationCheck } from './operation-check.tsx';
+import { isKeyInAccessRanges } from '../tree/tree-node.ts';
+import { FreeLockDialog, RevokeDialog } from './lease-dialogs.tsx';
 
 const pollMs = 3_000;
 /** The TTL by which backups recognise their marker leases. It is part of the backup format. */
@@ -22,13 +22,14 @@ const countdownLeasesMax = 100;
 const pollIntervalMs = (calls: number): number => Math.max(pollMs, (1000 * calls) / callsPerSecond);
 
 type Lock = ConsoleResponse<'locks'>['locks'][number];
+type Holder = Lock['holders'][number];
 type Lease = ConsoleResponse<'leases'>['leases'][number];
 type OnChoose = (key: JsonBytes) => void;
 
 export function LeasesView({ me, onChoose }: { me: CurrentUserInfo; onChoose: OnChoose }): JSX.Element {
   return (
     <div class="page">
-      <Locks onChoose={onChoose} />
+      <Locks me={me} onChoose={onChoose} />
       <Leases readOnly={me.readOnly} onChoose={onChoose} />
     </div>
   );
@@ -36,8 +37,9 @@ export function LeasesView({ me, onChoose }: { me: CurrentUserInfo; onChoose: On
 
 const lockPause = (value: ConsoleResponse<'locks'> | undefined): number => pollIntervalMs(value?.looked ?? 0);
 
-function Locks({ onChoose }: { onChoose: OnChoose }): JSX.Element {
+function Locks({ me, onChoose }: { me: CurrentUserInfo; onChoose: OnChoose }): JSX.Element {
   const { value, error, reload } = usePolling((signal) => callConsoleApi('locks', {}, signal), lockPause);
+  const [freeing, setFreeing] = useState<Holder>();
   return (
     <>
       <h2>{t.leases.locks}</h2>
@@ -56,14 +58,29 @@ function Locks({ onChoose }: { onChoose: OnChoose }): JSX.Element {
       )}
       <ul class="cards">
         {value?.locks.map((lock) => (
-          <LockCard key={jsonBytesMapKey(lock.name)} lock={lock} onChoose={onChoose} />
+          <LockCard
+            key={jsonBytesMapKey(lock.name)}
+            lock={lock}
+            writable={me.writable}
+            onChoose={onChoose}
+            onFree={setFreeing}
+          />
         ))}
       </ul>
+      {freeing !== undefined && (
+        <FreeLockDialog
+          holder={freeing}
+          onClose={() => {
+            setFreeing(undefined);
+            reload();
+          }}
+        />
+      )}
     </>
   );
 }
 
-function describeHolder({ since, user, address = '', lease, ttl }: Lock['holders'][number]): string {
+function describeHolder({ since, user, address = '', lease, ttl }: Holder): string {
   const facts = [
     since !== undefined && t.leases.since(new Date(since).toLocaleString()),
     user !== '' && t.leases.user(toDisplayString(user)),
@@ -75,10 +92,14 @@ function describeHolder({ since, user, address = '', lease, ttl }: Lock['holders
 
 function LockCard({
   lock: { name, holders, holding, olderKeys },
+  writable,
   onChoose,
+  onFree,
 }: {
   lock: Lock;
+  writable: CurrentUserInfo['writable'];
   onChoose: OnChoose;
+  onFree: (holder: Holder) => void;
 }): JSX.Element {
   const others = holders.length - (holding ?? 1);
   return (
@@ -95,6 +116,11 @@ function LockCard({
             </span>
           )}
           <bdi class="quiet line">{describeHolder(holder)}</bdi>
+          {isKeyInAccessRanges(holder.key, writable) && (
+            <button type="button" onClick={() => onFree(holder)}>
+              {t.leases.free}…
+            </button>
+          )}
         </p>
       ))}
       {others > 0 && <p class="quiet">{(holding === undefined ? t.leases.unknownLimit : t.leases.waiting)(others)}</p>}
@@ -207,23 +233,5 @@ function LeaseKeys({
       ))}
       {keyCount > keys.length && <span class="quiet">{t.leases.moreKeys(keyCount - keys.length)}</span>}
     </>
-  );
-}
-
-function RevokeDialog({ lease: { id, keys, keyCount }, onClose }: { lease: Lease; onClose: () => void }): JSX.Element {
-  const operation = { what: 'revoke-lease', lease: id, keys, keyCount } as const;
-  const { notices } = useOperationCheck(operation);
-  return (
-    <ConfirmDialog
-      title={`${t.leases.revoke}: ${id}`}
-      about={t.operations['revoke-lease'].about}
-      button={t.leases.revoke}
-      danger
-      run={async (removed) => (await callConsoleApi('operate', operation, removed)).text}
-      onClose={onClose}
-    >
-      {keyCount > 0 && <KeyNameList keys={keys} total={keyCount} />}
-      {notices}
-    </ConfirmDialog>
   );
 }

@@ -3,29 +3,30 @@ import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { login } from '../api-client.ts';
 import { adoptLoginsFromTabs } from '../session.ts';
-import { ErrorNotice, useAction } from '../components.tsx';
+import { ErrorNotice, Notice, useAction } from '../components.tsx';
 import { Field, Form } from '../controls.tsx';
 import { t } from '../texts.ts';
 
-export function LoginPage({ onDone }: { onDone: () => void }): JSX.Element {
+/** Stays until the tab has a new token, from this form or from a login in another tab. */
+export function LoginPage({ hasEnded }: { hasEnded: boolean }): JSX.Element {
   return (
     <main class="login">
       <section>
         <h1>{t.login.title}</h1>
-        <LoginForm onDone={onDone} />
+        {hasEnded && <Notice>{t.login.ended}</Notice>}
+        <LoginForm />
       </section>
     </main>
   );
 }
 
-/** Finishes after a successful login, including one in another tab. */
-export function LoginForm({ onDone }: { onDone: () => void }): JSX.Element {
+function LoginForm(): JSX.Element {
   const [name, setName] = useState('');
   const [password, setPassword] = useState('');
   const { error, attempt } = useAction();
   useEffect(adoptLoginsFromTabs, []);
   return (
-    <Form onSubmit={() => attempt(() => login(name, password).then(onDone))}>
+    <Form onSubmit={() => attempt(() => login(name, password))}>
       <p>{t.login.about}</p>
       <Field label={t.login.name} name="username" autocomplete="username" required value={name} onInput={setName} />
       <Field

@@ -34,7 +34,7 @@ export function AdminOperationDialog({
   onClose: () => void;
 }): JSX.Element {
   const { what, member } = chosen;
-  const { label, about } = t.operations[what];
+  const { label, about, done }: { label: string; about: string; done?: string } = t.operations[what];
   const proposed = isFull ? revision : revision - keptRevisions;
   // The proposal follows the cluster's revision until the user types.
   const [typed, setText] = useState<string>();
@@ -47,8 +47,10 @@ export function AdminOperationDialog({
   );
   const run = async (unmounted: AbortSignal): Promise<string | undefined> => {
     if (what !== 'snapshot')
-      return (await callConsoleApi('operate', { ...buildOperation(what, id, { text, learner }), force }, unmounted))
-        .text;
+      return (
+        (await callConsoleApi('operate', { ...buildOperation(what, id, { text, learner }), force }, unmounted)).text ||
+        done
+      );
     await startDownload({ what, member: id });
     return undefined;
   };
@@ -62,6 +64,7 @@ export function AdminOperationDialog({
       run={run}
       onClose={onClose}
     >
+      {what === 'compact' && <p>{t.cluster.revision(revision)}</p>}
       {what === 'compact' && (
         <Field
           label={t.history.revision}

@@ -9,7 +9,7 @@ import { type Column, DataTable } from '../table/data-table.tsx';
 import { ErrorNotice, Notice, Pending, usePolling } from '../components.tsx';
 import { Field, Form, Select } from '../controls.tsx';
 import { t } from '../texts.ts';
-import { isWholeKeyspace, isPrefixJsonRange } from '../tree/tree-node.ts';
+import { containsRanges, isWholeKeyspace, isPrefixJsonRange } from '../tree/tree-node.ts';
 import {
   type AuthDialogAction,
   AuthChangeDialog,
@@ -35,6 +35,11 @@ const pauseMs = (found: UsersResponse | undefined): number =>
 type OnChange = ((change: AuthDialogAction) => void) | undefined;
 
 export function UsersView({ me }: { me: CurrentUserInfo }): JSX.Element {
+  const mayList = me.admin || (me.unsure === true && containsRanges(me.roots, [{ start: '' }]));
+  return mayList ? <UsersAndRoles me={me} /> : <Notice>{t.users.denied}</Notice>;
+}
+
+function UsersAndRoles({ me }: { me: CurrentUserInfo }): JSX.Element {
   const { value, error, reload } = usePolling((signal) => callConsoleApi('users', {}, signal), pauseMs);
   const [change, setChange] = useState<AuthDialogAction>();
   const failure = { error, denied: t.users.denied, onAgain: reload };
@@ -165,7 +170,7 @@ function Roles({ found: { roles, users }, onChange }: { found: UsersResponse; on
         {
           label: t.users.permissions,
           sortKey: (role) => role.permissions.map(({ range }) => rangeText(range)).join(' '),
-          cell: (role) => [role.name === 'root' && t.users.all, permissionLines(role)],
+          cell: (role) => (role.name === 'root' ? t.users.all : permissionLines(role)),
         },
         { label: t.users.users, sortKey: holders, cell: (role) => <bdi>{holders(role)}</bdi> },
       ]}

@@ -11,9 +11,12 @@ it.each(['config/app', '/registry/pods', '50%', 'a b', '/abcd', { base64: '//79'
   },
 );
 
-it.each(['config/', '/', { base64: '//79' }])('the route hash round-trips the prefix %j', (prefix) => {
-  expect(parseRouteHash(formatRouteHash({ view: 'keys', key: undefined, prefix }))).toEqual({ view: 'keys', prefix });
-});
+it.each(['config/', '/', '', 'app', 'app*', { base64: '//79' }])(
+  'the route hash round-trips the prefix %j',
+  (prefix) => {
+    expect(parseRouteHash(formatRouteHash({ view: 'keys', key: undefined, prefix }))).toEqual({ view: 'keys', prefix });
+  },
+);
 
 it.each([
   ['', 'keys', undefined],
@@ -25,4 +28,13 @@ it.each([
   ['#keys//50%', 'keys', '/50%'],
 ])('parseRouteHash reads "%s" as the view %s with the key %s', (hash, view, key) => {
   expect(parseRouteHash(hash)).toEqual({ view, key });
+});
+
+it.each([
+  ['#prefix/app/', { prefix: 'app/' }],
+  ['#prefix/app*', { prefix: 'app' }],
+  ['#prefix/*', { prefix: '' }],
+  ['#prefix/app', { prefix: 'app', isOpenEnded: true }],
+])('parseRouteHash reads the prefix in "%s" as the commands do', (hash, route) => {
+  expect(parseRouteHash(hash)).toEqual({ view: 'keys', ...route });
 });
