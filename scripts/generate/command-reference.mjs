@@ -1,5 +1,6 @@
 // Renders docs/commands from the declarations that also produce `--help`. man-pages.mjs bundles and runs it.
 import { allGlobalFlags } from '../../src/commands/cli/flags/globals.ts';
+import { confirmationFlags } from '../../src/commands/cli/terminal/confirm.ts';
 import { listCoreFirst } from '../../src/commands/cli/help.ts';
 import { clientRootCommand } from '../../src/commands/client-commands.ts';
 import { memberExamples, sentence, serverAbout } from '../../src/commands/man.ts';
@@ -30,7 +31,20 @@ function flagTable(flags, required = []) {
     const fallback = required.includes(flag.name) ? 'required' : code(flag.default);
     return [code(`${short}--${flag.name}${value}`) + mark(flag), fallback, prose(flag.usage)];
   });
-  return table(['flag', 'default', 'meaning'], rows);
+  if (rows.some(([, fallback]) => fallback !== '')) return table(['flag', 'default', 'meaning'], rows);
+  return table(
+    ['flag', 'meaning'],
+    rows.map(([flag, , meaning]) => [flag, meaning]),
+  );
+}
+
+/** Thirty commands have the confirmation flags, which the index describes once. */
+function flagBlocks({ flags = [], persistentFlags = [], required }) {
+  const all = [...flags, ...persistentFlags];
+  if (!confirmationFlags.every((flag) => all.includes(flag))) return [flagTable(all, required)];
+  const others = all.filter((flag) => !confirmationFlags.includes(flag));
+  const names = confirmationFlags.map(({ name }) => code(`--${name}`)).join(', ');
+  return [flagTable(others, required), `[Confirmation flags](README.md#confirmation-flags) †: ${names}.`];
 }
 
 /** @param examples pairs of a description and a command line */
@@ -47,7 +61,7 @@ function commandBlocks(spec, parentName = '', heading = '##') {
     `${heading} ${name}`,
     code(usage.filter(Boolean).join(' ')) + mark(spec),
     ...(spec.about ?? [sentence(spec.summary)]).map(prose),
-    flagTable([...(spec.flags ?? []), ...(spec.persistentFlags ?? [])], spec.required),
+    ...flagBlocks(spec),
     exampleBlock((spec.examples ?? []).map(({ about, command }) => [about, `tsetcd ${command}`])),
     ...visible(spec.commands).flatMap((child) => commandBlocks(child, name, `${heading}#`)),
   ];
@@ -113,6 +127,8 @@ export function renderCommandReference() {
     'These flags apply to the commands that connect to a cluster. The variable for `--dial-timeout` is\n' +
       '`ETCDCTL_DIAL_TIMEOUT`, and so on. Setting both a flag and its variable is an error.',
     flagTable(allGlobalFlags),
+    '## Confirmation flags',
+    flagTable(confirmationFlags),
     'See also the [exit codes](../reference/errors.md#exit-codes-of-commands).',
   );
   return pages.set('README.md', page('Command reference', index));

@@ -1,6 +1,14 @@
 // `npm run mutants -- --module NAME [--module NAME] [--count N] [--seed S] [--waves near,wide,built] [--list]`
 // Mutation testing: introduces small bugs into a copy of a module's sources, one at a time, and reports those that no
 // test detects. `--module all` selects every module. See docs/internals/testing.md.
+//   --module NAME       can be repeated; without it, the modules are listed
+//   --waves near,wide   the test groups to run; by default all three. near: the module's own tests that import the file;
+//                       wide: the tests of neighbouring modules; built: tests of the built program
+//   --since COMMIT      mutates only the lines that have changed since a commit, such as the last release
+//   --files REGEX       mutates only the matching files
+//   --from N            skips the first N mutations, to resume an interrupted run
+//   --only FILE:LINE    mutates only this line, to try out a new test
+//   --list              only lists the mutations
 import { execFileSync, spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import {

@@ -50,8 +50,7 @@ export function isHidden(node) {
 /** The source text of a type, without the `| undefined` of optional fields. */
 export function typeText(type) {
   const text = type.getText().replace(/\/\*[\s\S]*?\*\/\s*|\s\/\/.*/g, '');
-  return text
-    .replace(/ \| undefined$/, '')
+  return (type.parent.questionToken === undefined ? text : text.replace(/ \| undefined$/, ''))
     .replace(/\s+/g, ' ')
     .replace(/^\| /, '');
 }

@@ -30,6 +30,8 @@ export interface PeriodicOptions extends WaitOptions {
    * with the error.
    */
   readonly onError?: ((error: unknown) => void) | undefined;
+  /** Stops the schedule and a running task; `runPeriodically` then resolves. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 const knownOptions = {

@@ -23,13 +23,10 @@ const discovery = 'test/system/processes/discovery.test.ts';
 
 export const settings: Readonly<Record<string, PageSettings>> = {
   'README.md': {
-    before: ['tsetcd server'],
-    substitutions: { './bin/tsetcd': 'tsetcd', 'tsetcd dev': 'tsetcd dev --port 0' },
+    substitutions: { 'tsetcd txn --interactive': 'yes "" | head -3 | tsetcd txn --interactive' },
     testedElsewhere: {
       'npm pack': [packages, "'pack'"],
       'npm start': [packages, "['start'"],
-      'npm run cluster': ['test/system/processes/deploy.test.ts', "'cluster'"],
-      'npm run compile': ['scripts/test/compiled.mjs', "'compile'"],
       'npm test': ['scripts/test/ci.mjs', 'npm test'],
     },
   },
