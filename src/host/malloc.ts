@@ -1,18 +1,19 @@
 /**
- * Limits how much freed memory the C library keeps for reuse, which by default can be megabytes. tsetcd's single
- * executable sets the limit itself, through Node's foreign function interface. In other installations, the systemd unit
- * sets it through the environment.
+ * Tunes how much freed memory glibc keeps for reuse, and returns the rest on request, through Node's foreign function
+ * interface. The systemd unit and the image set the same thresholds in the environment, for a Node without it.
  */
 import { isLinux } from './platform/os.ts';
-import { readEmbeddedAsset } from './single-executable.ts';
+import { isBun } from './platform/runtime.ts';
 
 /** Parameters for glibc's `mallopt`. */
 const malloptParameter = { trimThreshold: -1, mmapThreshold: -3 } as const;
+/** Free memory above this size at the end of a pool is returned to the system. */
+const trimThresholdBytes = 4 * 2 ** 20;
 /**
- * Free memory above this size at the end of a pool is returned to the system. Blocks of at least
- * this size are allocated separately, and returned when they are freed.
+ * Blocks of at least this size are mapped separately, and so cost a page fault for every 4 KiB. It is above the default
+ * limit of a request. With 128 KiB, puts of 200 kB had twice the faults; higher thresholds saved no more.
  */
-const trimThresholdBytes = 128 * 1024;
+const mmapThresholdBytes = 2 * 2 ** 20;
 
 /** The parts of Node's foreign function interface that are used here. */
 export interface MallocFfi {
@@ -26,19 +27,29 @@ export interface MallocFfi {
  * Configures `malloc` to keep little freed memory for reuse.
  * @returns a function that returns all currently free memory to the system, which takes about a millisecond
  */
-export function limitMallocRetention(ffi: MallocFfi | undefined = loadExecutableFfi()): () => void {
-  if (ffi === undefined) return () => {};
-  const { mallopt, malloc_trim } = ffi.dlopen(null, {
-    mallopt: { return: 'int32', arguments: ['int32', 'int32'] },
-    malloc_trim: { return: 'int32', arguments: ['uint64'] },
-  }).functions;
-  mallopt(malloptParameter.trimThreshold, trimThresholdBytes);
-  mallopt(malloptParameter.mmapThreshold, trimThresholdBytes);
-  return () => void malloc_trim(0n);
+export function limitMallocRetention(loadFfi: () => MallocFfi | undefined = loadNodeFfi): () => void {
+  let libc: ReturnType<MallocFfi['dlopen']> | undefined;
+  try {
+    libc = loadFfi()?.dlopen(null, {
+      mallopt: { return: 'int32', arguments: ['int32', 'int32'] },
+      malloc_trim: { return: 'int32', arguments: ['uint64'] },
+    });
+  } catch {
+    // The C library is not glibc, or Node's permission model forbids the call.
+  }
+  libc?.functions.mallopt(malloptParameter.trimThreshold, trimThresholdBytes);
+  libc?.functions.mallopt(malloptParameter.mmapThreshold, mmapThresholdBytes);
+  return () => void libc?.functions.malloc_trim(0n);
 }
 
-function loadExecutableFfi(): MallocFfi | undefined {
-  return !isLinux || readEmbeddedAsset('workers/disk.cjs') === undefined
-    ? undefined
-    : (process.getBuiltinModule('node:ffi') as unknown as MallocFfi);
+function loadNodeFfi(): MallocFfi | undefined {
+  if (!isLinux || isBun) return undefined;
+  // Node's warning about the experimental module would be the one line of the log that is not JSON.
+  const emitWarning = process.emitWarning.bind(process);
+  process.emitWarning = () => {};
+  try {
+    return process.getBuiltinModule('node:ffi') as unknown as MallocFfi | undefined;
+  } finally {
+    process.emitWarning = emitWarning;
+  }
 }

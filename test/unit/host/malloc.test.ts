@@ -1,32 +1,29 @@
-// Tests that the single executable limits the free memory that malloc retains, and that other builds leave malloc
-// alone.
 import { expect, it } from 'vitest';
-import { limitMallocRetention, type MallocFfi } from '../../../src/host/malloc.ts';
+import { readDeployFiles } from '../../../scripts/generate/deploy-files.mjs';
+import { limitMallocRetention } from '../../../src/host/malloc.ts';
 
-it('limitMallocRetention sets the malloc thresholds, and trims on demand', () => {
-  const asked: unknown[] = [];
-  const ffi: MallocFfi = {
-    dlopen: (path, functions) => {
-      expect([path, Object.keys(functions)]).toEqual([null, ['mallopt', 'malloc_trim']]);
-      return {
-        functions: {
-          mallopt: (parameter, value) => asked.push([parameter, value]),
-          malloc_trim: (keep) => asked.push(keep),
-        },
-      };
-    },
+it('limitMallocRetention sets the thresholds that the systemd unit has, and trims on demand', () => {
+  const calls: unknown[] = [];
+  const functions = {
+    mallopt: (parameter: number, value: number) => calls.push([parameter, value]),
+    malloc_trim: (keep: bigint) => calls.push(keep),
   };
-  const trim = limitMallocRetention(ffi);
+  const trim = limitMallocRetention(() => ({ dlopen: () => ({ functions }) }));
+  const inUnit = (name: string) =>
+    Number(new RegExp(`MALLOC_${name}_THRESHOLD_=(\\d+)`).exec(readDeployFiles().memberUnit)?.[1]);
   // In malloc.h, -1 is M_TRIM_THRESHOLD and -3 is M_MMAP_THRESHOLD.
-  const reported = [
-    [-1, 131_072],
-    [-3, 131_072],
+  const thresholds = [
+    [-1, inUnit('TRIM')],
+    [-3, inUnit('MMAP')],
   ];
-  expect(asked).toEqual(reported);
+  expect(calls).toEqual(thresholds);
   trim();
-  expect(asked).toEqual([...reported, 0n]);
+  expect(calls).toEqual([...thresholds, 0n]);
 });
 
-it('limitMallocRetention does nothing when FFI is unavailable', () => {
-  expect(limitMallocRetention()).not.toThrow();
+it('limitMallocRetention does nothing without FFI, or if the C library lacks the functions', () => {
+  const dlopen = () => {
+    throw new Error('undefined symbol: malloc_trim');
+  };
+  for (const ffi of [undefined, { dlopen }]) expect(limitMallocRetention(() => ffi)).not.toThrow();
 });
