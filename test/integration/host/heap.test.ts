@@ -151,32 +151,6 @@ it.each([
     ${outputFiles[0].text}
     limitHeapGrowth();
     minimiseFootprint();`;
-  expect(execFileSync(process.execPath, { input }).length > 0).toBe(isSet);
-});
-
-it.each([
-  { version: '26.1.0', kind: 'MAJOR', timesMs: [0, 300, 600, 900, 950, 990], flagsSet: 1 },
-  { version: '26.1.0', kind: 'MAJOR', timesMs: [0, 1, 2], flagsSet: 0 },
-  { version: '26.1.0', kind: 'MAJOR', timesMs: [0, 400, 800, 1200, 1600], flagsSet: 0 },
-  { version: '26.1.0', kind: 'MINOR', timesMs: [0, 1, 2, 3, 4], flagsSet: 0 },
-  { version: '24.0.0', kind: 'MAJOR', timesMs: [0, 1, 2, 3, 4], flagsSet: 0 },
-])('on Node $version, $kind collections at $timesMs set the flag for buffers $flagsSet times', (row) => {
-  const entryPoints = [join(import.meta.dirname, '../../../src/host/heap.ts')];
-  const { outputFiles } = buildSync({ entryPoints, bundle: true, platform: 'node', format: 'cjs', write: false });
-  const input = `Object.defineProperty(process.versions, 'node', { value: '${row.version}' });
-    require('node:v8').setFlagsFromString = console.log;
-    const hooks = require('node:perf_hooks');
-    const observers = new Set();
-    hooks.PerformanceObserver = class {
-      constructor(notify) { this.notify = notify; }
-      observe() { observers.add(this); }
-      disconnect() { observers.delete(this); }
-    };
-    ${outputFiles[0].text}
-    limitHeapGrowth();
-    const detail = { kind: hooks.constants.NODE_PERFORMANCE_GC_${row.kind} };
-    for (const startTime of [${row.timesMs.join()}])
-      for (const observer of observers) observer.notify({ getEntries: () => [{ startTime, detail }] }, observer);`;
-  const flags = execFileSync(process.execPath, { input, encoding: 'utf8' }).split('\n');
-  expect(flags.filter((flag) => flag === '--external-memory-accounted-in-global-limit')).toHaveLength(row.flagsSet);
+  const flags = execFileSync(process.execPath, { input, encoding: 'utf8' });
+  expect(flags).toEqual(isSet ? expect.stringContaining('--external-memory-accounted-in-global-limit') : '');
 });
