@@ -191,6 +191,7 @@ export type BucketValueVisitor = (bytes: Uint8Array, from: number, to: number) =
 export interface RowToAppend extends Revision {
   readonly tombstone: boolean;
   readonly key: Uint8Array;
+  /** Copied, so the caller may reuse it. */
   readonly kv: Uint8Array;
   readonly lease: bigint;
   readonly version?: number;

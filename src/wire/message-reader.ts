@@ -15,6 +15,8 @@ const assemblyBytesMinDefault = 4_096;
  */
 const smallChunkBytesMax = 1_024;
 const tailBytes = 8_192;
+/** Up to this many chunks wait uncopied for the rest of their message: 2 MiB in frames of the usual size. */
+const waitingChunksMax = 128;
 
 /**
  * Splits a body into messages: flag (1 byte), length (4 bytes, big endian), content. The chunks of a message are
@@ -103,6 +105,7 @@ export class GrpcMessageReader {
     } else if (missing === 0)
       this.body = this.#gathered === 0 ? emptyBody : (this.#assembly as Buffer).subarray(0, this.length);
     else {
+      if (this.#available < missing && this.#canChunksWait()) return false;
       this.#gather();
       if (this.#gathered < this.length) return false;
       this.body = (this.#assembly as Buffer).subarray(0, this.length);
@@ -113,11 +116,21 @@ export class GrpcMessageReader {
     return true;
   }
 
+  /**
+   * Whether each chunk fills at least half of the buffer that it keeps alive. They then take no more memory than a
+   * growing buffer would, and the message is copied only once.
+   */
+  #canChunksWait(): boolean {
+    const isDense = (chunk: Uint8Array, i: number): boolean =>
+      2 * (chunk.length - (i === 0 ? this.#pos : 0)) >= chunk.buffer.byteLength;
+    return this.#chunks.length <= waitingChunksMax && this.#chunks.every(isDense);
+  }
+
   #gather(): void {
+    const needed = Math.min(this.length, this.#gathered + this.#available);
     while (this.#available > 0 && this.#gathered < this.length) {
       const chunk = this.#chunks[0] as Uint8Array;
       const n = Math.min(chunk.length - this.#pos, this.length - this.#gathered);
-      const needed = this.#gathered + n;
       if (this.#assembly === undefined || this.#assembly.length < needed) {
         const size = Math.min(this.length, Math.max(this.#assemblyBytesMin, needed, (this.#assembly?.length ?? 0) * 2));
         const grown = Buffer.allocUnsafeSlow(size);
@@ -125,7 +138,7 @@ export class GrpcMessageReader {
         this.#assembly = grown;
       }
       this.#assembly.set(chunk.subarray(this.#pos, this.#pos + n), this.#gathered);
-      this.#gathered = needed;
+      this.#gathered += n;
       this.#skip(n);
     }
   }

@@ -24,7 +24,7 @@ const tagVersion = 0x20;
 const tagValue = 0x2a;
 const tagLease = 0x30;
 
-/** Encodes one row. The result is a new buffer that must not be changed. */
+/** Encodes one row. The result is a buffer from `allocate`, by default a new one, that must not be changed. */
 export function encodeKeyValue(
   key: Uint8Array,
   createRevision: number,
@@ -32,6 +32,7 @@ export function encodeKeyValue(
   version: number,
   value: Uint8Array,
   lease: bigint,
+  allocate: (size: number) => Uint8Array = Buffer.allocUnsafe,
 ): Uint8Array {
   const keyLength = key.length;
   const valueLength = value.length;
@@ -39,7 +40,7 @@ export function encodeKeyValue(
     4 + varintSize(keyLength) + keyLength + varintSize(createRevision) + varintSize(modRevision) + varintSize(version);
   if (valueLength !== 0) size += 1 + varintSize(valueLength) + valueLength;
   if (lease !== 0n) size += 1 + bigVarintSize(lease);
-  const out = Buffer.allocUnsafe(size);
+  const out = allocate(size);
   out[0] = tagKey;
   let p = writeVarint(out, 1, keyLength);
   out.set(key, p);

@@ -41,6 +41,17 @@ export interface WriteTxnStore {
 /** Number of changes in a long transaction that are passed to the watch hub at a time. */
 const changesPerBatch = 64;
 
+/** Rows up to this size, which covers the default limit of a request, are encoded in one reused buffer. */
+const rowBufferBytes = 2 * 1024 * 1024;
+let rowBuffer: Buffer | undefined;
+
+/** The result is valid until the next call. Only the pages that a row has touched take memory. */
+function borrowRowBuffer(size: number): Uint8Array {
+  if (size > rowBufferBytes) return Buffer.allocUnsafe(size);
+  rowBuffer ??= Buffer.allocUnsafeSlow(rowBufferBytes);
+  return new Uint8Array(rowBuffer.buffer, 0, size);
+}
+
 const missingKeyVersionInfo: KeyVersionInfo = { version: 0, createRevision: 0, modRevision: 0 };
 
 export class WriteTxn {
@@ -118,7 +129,9 @@ export class WriteTxn {
       // row.
       version = (known?.version ?? 1) + 1;
     }
-    const kv = encodeKeyValue(key, createRevision, main, version, value, lease);
+    // The backend copies the row, so only watchers need one that lasts.
+    const allocate = this.#changes === undefined ? borrowRowBuffer : Buffer.allocUnsafe;
+    const kv = encodeKeyValue(key, createRevision, main, version, value, lease, allocate);
     backend.append({ main, sub: this.#sub++, tombstone: false, key, kv, lease, version, createRevision });
     const { stats } = this.#owner;
     stats.puts++;

@@ -30,6 +30,11 @@ const entriesMax = 1 << 20;
 /** Output buffers larger than this are freed after use, so that one huge message does not hold on to memory. */
 const bufferKeptBytes = 4 * 1024 * 1024;
 
+/** Data of an entry from this size on is not copied into the output buffer. A write of its own costs less. */
+const uncopiedBytesMin = 64 * 1024;
+/** The tag of `Data`, the last field of a raftpb.Entry. */
+const entryDataTag = 0x22;
+
 const linkHeartbeat = Buffer.from([0, 0, 0, 0, 0, 0, 0, 2, 8, MessageType.MsgHeartbeat]);
 const two32 = 4294967296;
 
@@ -46,8 +51,8 @@ export interface PeerStreamEncoder {
   heartbeat(): void;
   /** Bytes that were written and not yet taken. */
   readonly bytes: number;
-  /** Returns the written bytes; the caller owns them. */
-  take(): Uint8Array;
+  /** Returns the written bytes, in parts. They must not be changed, since a part may be the data of an entry. */
+  take(): Uint8Array[];
 }
 
 /** Decodes messages from chunks of any size. Entries reference the chunks, so these must not be modified afterwards. */
@@ -69,16 +74,40 @@ export function createPeerStreamDecoder(
 
 abstract class OutputBuffer {
   protected w = new ProtoWriter(4096);
+  /** The output that precedes the content of `w`. */
+  #parts: Uint8Array[] = [];
+  #partsBytes = 0;
 
   get bytes(): number {
-    return this.w.pos;
+    return this.#partsBytes + this.w.pos;
   }
 
-  take(): Uint8Array {
-    const out = this.w.finish();
+  take(): Uint8Array[] {
+    const parts = this.#parts;
+    parts.push(this.w.finish());
+    this.#parts = [];
+    this.#partsBytes = 0;
     this.w.reset();
     if (this.w.buf.length > bufferKeptBytes) this.w = new ProtoWriter(4096);
-    return out;
+    return parts;
+  }
+
+  /** Writes an entry with its length. */
+  protected entry(entry: Entry): void {
+    const { w } = this;
+    const start = this.open();
+    const data = entry.Data;
+    if (data.length < uncopiedBytesMin) {
+      EntryCodec.write(entry, w);
+      return this.close(start);
+    }
+    EntryCodec.write({ ...entry, Data: emptyBytes }, w);
+    w.varint32(entryDataTag);
+    w.varint32(data.length);
+    this.close(start, data.length);
+    this.#parts.push(w.finish(), data);
+    this.#partsBytes += w.pos + data.length;
+    w.reset();
   }
 
   protected u64(value: number): void {
@@ -95,9 +124,9 @@ abstract class OutputBuffer {
     return this.w.pos;
   }
 
-  protected close(start: number): void {
+  protected close(start: number, followingBytes = 0): void {
     const { w } = this;
-    const length = w.pos - start;
+    const length = w.pos - start + followingBytes;
     w.buf.writeUInt32BE(Math.floor(length / two32), start - 8);
     w.buf.writeUInt32BE(length % two32, start - 4);
   }
@@ -125,11 +154,7 @@ class MsgAppEncoder extends OutputBuffer implements PeerStreamEncoder {
     if (m.index === this.#index && m.logTerm === this.#term && m.logTerm === m.term) {
       w.buf[w.pos++] = RecordKind.entries;
       this.u64(m.entries.length);
-      for (const entry of m.entries) {
-        const start = this.open();
-        EntryCodec.write(entry, w);
-        this.close(start);
-      }
+      for (const entry of m.entries) this.entry(entry);
       this.#index += m.entries.length;
       this.u64(m.commit);
       return;

@@ -109,14 +109,15 @@ export class PeerStreamWriter {
   flush(): void {
     const attached = this.#attached;
     if (attached === undefined || attached.encoder.bytes === 0) return;
-    const bytes = attached.encoder.take();
-    if (bytes.length <= writeBytesMax) attached.backlog.push(bytes);
-    else
-      for (let at = 0; at < bytes.length; at += writeBytesMax)
-        attached.backlog.push(bytes.subarray(at, at + writeBytesMax));
-    attached.backlogBytes += bytes.length;
+    const { bytes } = attached.encoder;
+    for (const part of attached.encoder.take())
+      if (part.length <= writeBytesMax) attached.backlog.push(part);
+      else
+        for (let at = 0; at < part.length; at += writeBytesMax)
+          attached.backlog.push(part.subarray(at, at + writeBytesMax));
+    attached.backlogBytes += bytes;
     this.#writeBacklog(attached);
-    this.#options.onSent(bytes.length);
+    this.#options.onSent(bytes);
   }
 
   #writeBacklog(attached: AttachedStream): void {

@@ -75,6 +75,17 @@ describe('GrpcMessageReader memory use', () => {
     expect(Buffer.from(reader.body).equals(bytes.subarray(5))).toBe(true);
   });
 
+  it('is one buffer for a message that arrives in whole frames', () => {
+    const bytes = message(Buffer.alloc(200_000, 7));
+    const reader = new GrpcMessageReader();
+    let isComplete = false;
+    for (let at = 0; at < bytes.length; at += 16_384) {
+      reader.push(Uint8Array.from(bytes.subarray(at, at + 16_384)));
+      isComplete = reader.next(Infinity);
+    }
+    expect([isComplete, Buffer.compare(reader.body, bytes.subarray(5)), taken]).toEqual([true, 0, [200_000]]);
+  });
+
   it('takes at most two buffers for a message that arrives byte by byte', () => {
     const reader = new GrpcMessageReader();
     const bytes = message(Buffer.from(Array.from({ length: 10_000 }, (_, i) => i & 255)));

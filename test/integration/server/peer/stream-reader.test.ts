@@ -112,7 +112,7 @@ it('PeerStreamReader drops messages that were buffered while the process was pau
   const send = (term: number): void => {
     encoder.message({ ...MessageCodec.create(), type: MessageType.MsgHeartbeat, to: 1n, from: 2n, term });
     const stream = streams.at(-1);
-    stream?.write(encoder.take());
+    stream?.write(Buffer.concat(encoder.take()));
     // Flush now, instead of at the end of this event loop turn.
     stream?.socket?.uncork();
   };

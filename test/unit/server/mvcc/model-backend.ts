@@ -245,8 +245,9 @@ export class ModelBackend implements Backend {
       { row },
     );
     const text = bytesToLatin1(row.key);
+    const kv = copyBytes(row.kv);
     this.#log((b) => {
-      b.append({ ...row, key: latin1ToBytes(text) });
+      b.append({ ...row, kv, key: latin1ToBytes(text) });
     });
     let entry = this.#byText.get(text);
     if (entry === undefined) {
@@ -262,7 +263,7 @@ export class ModelBackend implements Backend {
       main,
       sub,
       tombstone,
-      value: row.kv,
+      value: kv,
       keyText: text,
       dead: false,
       position: this.#rows.length,

@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import type { WatchOptions } from '../../../../src/server/mvcc/types.ts';
 import type { KeyRange } from '../../../../src/store/backend.ts';
 import { watchBatchRevisionsMax, catchUpWatchersPerPassMax } from '../../../../src/server/mvcc/catch-up.ts';
@@ -144,11 +144,19 @@ describe('synced watchers', () => {
   test('share event objects and stored rows without copying', () => {
     const { h, r } = setUp();
     for (let i = 0; i < 1000; i++) r.watch(keyRange('a'));
+    using append = vi.spyOn(h.backend, 'append');
     h.put('a', '1');
     const [first, ...others] = r.deliveries;
     expect(others).toHaveLength(999);
     for (const d of others) expect(d.events).toBe(first?.events);
-    expect(first?.events[0]?.kv).toBe(h.range(keyRange('a')).kvs[0]);
+    expect(first?.events[0]?.kv).toBe(append.mock.calls[0][0].kv);
+  });
+
+  test('keep their events intact after later puts', () => {
+    const { h, r } = setUp();
+    r.watch(keyRange('a'));
+    for (const value of ['1', '2']) h.put('a', value);
+    expect(r.deliveries.map(({ events }) => Buffer.from(events[0].kv).toString().at(-1))).toEqual(['1', '2']);
   });
 
   test('can be cancelled from within a delivery callback', () => {

@@ -55,7 +55,7 @@ describe('message stream framing', () => {
   it('encodes the link heartbeat as etcd does', () => {
     const encoder = createPeerStreamEncoder('message');
     encoder.heartbeat();
-    const bytes = encoder.take();
+    const bytes = Buffer.concat(encoder.take());
     expect(Buffer.from(bytes).toString('hex')).toBe('00000000000000020808');
     expect(readAll('message', bytes, () => 1)).toEqual([]);
   });
@@ -78,7 +78,7 @@ describe('message stream framing', () => {
       encoder.message(m);
       if (i % 7 === 0) encoder.heartbeat();
     }
-    const bytes = encoder.take();
+    const bytes = Buffer.concat(encoder.take());
     for (const size of [1, 7, 64, 1000, bytes.length]) {
       expect(readAll('message', bytes, () => size).map(plain)).toEqual(sent.map(plain));
     }
@@ -102,15 +102,15 @@ describe('msgapp stream framing', () => {
     encoder.message(
       message({ type: MessageType.MsgApp, term: 3, logTerm: 2, index: 5, entries: entries(6, 2, 3), commit: 4 }),
     );
-    const first = encoder.take();
+    const first = Buffer.concat(encoder.take());
     expect(first[0]).toBe(0);
     expect(first[1]).toBe(2);
     encoder.message(message({ type: MessageType.MsgApp, term: 3, logTerm: 3, index: 7, commit: 7 }));
-    expect(Buffer.from(encoder.take()).toString('hex')).toBe('0100000000000000000000000000000007');
+    expect(Buffer.concat(encoder.take()).toString('hex')).toBe('0100000000000000000000000000000007');
     encoder.message(
       message({ type: MessageType.MsgApp, term: 3, logTerm: 3, index: 7, entries: entries(8, 1, 3), commit: 7 }),
     );
-    const third = Buffer.from(encoder.take()).toString('hex');
+    const third = Buffer.concat(encoder.take()).toString('hex');
     expect(third).toMatch(/^010000000000000001000000000000000[0-9a-f]/);
     expect(third).toMatch(/0000000000000007$/);
   });
@@ -141,7 +141,7 @@ describe('msgapp stream framing', () => {
       index += list.length;
       if (i % 9 === 0) encoder.heartbeat();
     }
-    const bytes = encoder.take();
+    const bytes = Buffer.concat(encoder.take());
     for (const size of [1, 3, 100, bytes.length])
       expect(readAll('msgapp', bytes, () => size).map(plain)).toEqual(sent.map(plain));
   });
@@ -214,7 +214,7 @@ it.each(['message', 'msgapp'] as const)(
       const encoder = createPeerStreamEncoder(kind);
       for (let i = 0; i < beats; i++) encoder.heartbeat();
       encoder.message(sent);
-      const bytes = encoder.take();
+      const bytes = Buffer.concat(encoder.take());
       expect(readAll(kind, bytes, () => bytes.length).map(plain)).toEqual([plain(sent)]);
     }
   },
@@ -229,6 +229,23 @@ it('the stream decoder treats only a heartbeat from ID 0 to ID 0 as a link heart
   const encoder = createPeerStreamEncoder('message');
   for (const m of sent) encoder.message(m);
   encoder.message(message({ type: MessageType.MsgHeartbeat, from: 0n, to: 0n }));
-  const bytes = encoder.take();
+  const bytes = Buffer.concat(encoder.take());
   expect(readAll('message', bytes, () => bytes.length).map(plain)).toEqual(sent.map(plain));
+});
+
+it('the msgapp encoder passes on the data of large entries without a copy, between small ones', () => {
+  const random = new SeededRandom(1);
+  const sent = entries(1, 4, 3).map((entry, i) => ({ ...entry, Data: random.bytes([70_000, 10, 65_536, 200_000][i]) }));
+  const encoder = createPeerStreamEncoder('msgapp');
+  const append = { type: MessageType.MsgApp, term: 3, logTerm: 3, index: 0 };
+  encoder.message(message(append));
+  encoder.message(message({ ...append, entries: sent, commit: 2 }));
+  const { bytes } = encoder;
+  const parts = encoder.take();
+  expect(sent.map(({ Data }) => parts.includes(Data))).toEqual([true, false, true, true]);
+  expect([Buffer.concat(parts).length, encoder.bytes]).toEqual([bytes, 0]);
+  const received: Message[] = [];
+  createPeerStreamDecoder('msgapp', ends).push(Buffer.concat(parts), (m) => received.push(m));
+  const hex = (m: Message) => Buffer.from(MessageCodec.encode(m)).toString('hex');
+  expect(hex(received[1])).toBe(hex(message({ ...append, entries: sent, commit: 2 })));
 });

@@ -95,7 +95,7 @@ const runTo = (ms: number): void => {
 const framed = (index: number): Uint8Array => {
   const encoder = createPeerStreamEncoder('message');
   encoder.message({ ...newRaftMessage(MessageType.MsgAppResp, 0x1an), from: 0x2bn, index });
-  return encoder.take();
+  return Buffer.concat(encoder.take());
 };
 const dialling = 'dial 2b on stream Message';
 const lost = (what: string): string[] => [`failed ${url}`, what];
