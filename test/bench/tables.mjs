@@ -96,7 +96,7 @@ const authChanges = {
   ],
   cells(results, [label, workload, metric]) {
     const round = findMedianRound(listRounds(results[workload]), ({ tsetcd }) => tsetcd[metric]);
-    const show = (value) => (Number.isFinite(value) ? figure(value) : 'times out');
+    const show = (value) => (Number.isFinite(value) ? figure(value) : 'not measured');
     return round && [label, `\`${workload}\``, show(round.etcd?.[metric]), show(round.tsetcd[metric])];
   },
 };
