@@ -464,8 +464,10 @@ export class ScenarioRun {
   #normal(bytes: Buffer, stream: 'stdout' | 'stderr', step: Step): string {
     const mode = step.cmp?.[stream];
     const values = (text: string): string => this.#masked(this.#unfilled(text), step);
-    if (stream === 'stdout' && step.as === 'protobuf')
-      return values(protobufText(bytes) ?? `not protobuf: ${bytes.toString('hex')}`);
+    if (stream === 'stdout' && step.as === 'protobuf') {
+      const fields = values(protobufText(bytes) ?? `not protobuf: ${bytes.toString('hex')}`);
+      return mode === 'sorted' ? fields.split('\n').sort().join('\n') : fields;
+    }
     let text = bytes.toString('utf8');
     if (!Buffer.from(text, 'utf8').equals(bytes))
       text = [...bytes]

@@ -45,6 +45,13 @@ const formatSteps = (...words: string[]): Step[] =>
     ...(f === 'protobuf' ? [] : [{ run: [...words, '-w', f, '--hex'] }]),
   ]);
 
+/** Members are listed by ID, which is a hash of a free port or of the time. So compare such a list without its order. */
+const inAnyOrder = (step: Step): Step => ({
+  ...step,
+  cmp: { stdout: 'sorted' },
+  mask: [['(?<="members":\\[)|(?<=\\}),(?=\\{"ID")|(?<=\\})(?=\\]\\}$)', '\n']],
+});
+
 /** Set-up commands that create keys with different revisions, versions, values and leases. */
 const seedKeys: Step[] = [
   run('put', 'a', '1'),
@@ -512,21 +519,22 @@ const fixed: Record<string, Scenario> = {
         run: ['member', 'add', 'n', '--learner', '--peer-urls=http://127.0.0.1:1'],
         capture: { n: '^Member +([0-9a-f]+) added' },
       },
-      ...formatSteps('member', 'list'),
+      ...formatSteps('member', 'list').map(inAnyOrder),
       ...[
         'member add n --learner --peer-urls=http://127.0.0.1:2',
-        'member add n --peer-urls=http://127.0.0.1:1',
+        // The same URLs within the same second would give the same ID, and so another error.
+        'member add n --peer-urls=http://127.0.0.1:1,http://127.0.0.1:5',
         'member promote {n}',
       ].map(line),
       ...formatSteps('member', 'promote', '{n}'),
       { run: ['member', 'remove', '{n}'] },
       { run: ['member', 'remove', '{n}'] },
       { run: ['member', 'update', '{n}', '--peer-urls=http://127.0.0.1:3'] },
-      {
+      inAnyOrder({
         run: ['member', 'add', 'o', '--learner', '--peer-urls=http://127.0.0.1:4', '-w', 'json'],
         capture: { o: '"member":\\{"ID":(\\d+)' },
-      },
-      ...formatSteps('member', 'list', '--consistency=s'),
+      }),
+      ...formatSteps('member', 'list', '--consistency=s').map(inAnyOrder),
     ],
   },
   leases: {

@@ -9,8 +9,8 @@ const programs = referencePrograms();
 if (process.env['TSETCD_REQUIRE_REFERENCE'] === '1' && programs === undefined)
   throw new Error('the reference programs are not installed');
 
-/** The groups of differential-cases.ts that are sampled. Together they contain about 200 command lines. */
-const sampled = ['leases', 'get', 'write', 'txn'];
+/** The groups of differential-cases.ts that are sampled. Together they contain about 250 command lines. */
+const sampled = ['leases', 'members', 'get', 'write', 'txn'];
 
 describe.runIf(programs !== undefined)('the CLI behaves like the real etcd tools', { timeout: 300_000 }, () => {
   const theirs = new Replayer(programs ?? ourPrograms);
