@@ -70,6 +70,7 @@ it.each([
   'export web/',
   'copy web/sub/ web/copy/',
   'rollback web/old/ --to $REVISION --include-leased --dry-run',
+  'rename web/session web/moved --one --include-leased --dry-run',
   'undelete web/old/session',
   'exec web/sub/ -- true',
   'wait web/a',
@@ -94,6 +95,14 @@ it.each([
 it('apply causes no denial for a user who has the keys of a list, but not their range', async () => {
   const user = await addUser('item');
   expect(await start('apply -f list.yaml --flatten', user).done).toMatchObject({ code: 0 });
+  expect(await denialsOf(user)).toEqual([]);
+});
+
+it("a mirror causes no denial for a source's user who has only the prefix", async () => {
+  const standby = await CliFixture.open();
+  const user = await addUser();
+  const line = `make-mirror --sync --dry-run --prefix web/sub/ ${standby.member.endpoints[0]}`;
+  expect(await start(line, user).done).toMatchObject({ code: 0 });
   expect(await denialsOf(user)).toEqual([]);
 });
 
