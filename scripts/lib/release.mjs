@@ -4,8 +4,8 @@ import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path';
 import { top } from './project.mjs';
 
-/** The commit of version 0.9.0. */
-export const lastRelease = 'f64ee4f7';
+/** The commit of version 0.10.0. */
+export const lastRelease = '5ef0b2cd';
 export const releasesDir = join(top, '.cache/releases');
 
 const run = (cwd, program, ...args) => execFileSync(program, args, { cwd, stdio: ['ignore', 2, 2] });
