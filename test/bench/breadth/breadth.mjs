@@ -1,4 +1,5 @@
-// Times each job of jobs.mjs at its usual size and at ten times that, and prints how its CPU time and memory grow.
+// Prints how the CPU time and memory of jobs grow: those of jobs.mjs and wide-jobs.mjs with ten times the data, and
+// those of sparse-jobs.mjs with what they select. `--loads sparse,wide: locks` runs the jobs with such a part in their name.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -6,9 +7,13 @@ import { createInterface } from 'node:readline';
 import { library } from '../loads.mjs';
 import { Cluster, commandFor, cpuSeconds, memoryMB } from '../members.mjs';
 import { fillStore, jobs } from './jobs.mjs';
+import { fillSparseStore, groupBytes, sparseJobs } from './sparse-jobs.mjs';
+import { wideJobs, wideSetup } from './wide-jobs.mjs';
 
 const usualKeys = 6000;
-const jobMsMax = 60_000;
+const usualUsers = 1000;
+const sparseStoreBytes = 500e6;
+const jobMsMax = 180_000;
 const sampleMs = 10;
 /** Shorter times are below the resolution of the system's counters. */
 const cpuSecondsMin = 0.05;
@@ -29,7 +34,7 @@ async function openInterfaces(cluster, processes) {
   const tsetcd = [...commandFor(), ...cluster.toolFlags, '--command-timeout=120s'];
   const options = { cwd: cluster.dir, env: { ...process.env, HOME: cluster.dir, VISUAL: 'true', EDITOR: 'true' } };
   /** A program that does not exit by itself is stopped after it has printed `lines`, or once `during` has finished. */
-  async function run([file, ...words], { input = '', lines, during } = {}) {
+  async function run([file, ...words], { input = '', lines, during, status = 0 } = {}) {
     const stdio = ['pipe', lines === undefined ? 'ignore' : 'pipe', 'pipe'];
     const child = spawn(file, words, { ...options, stdio, timeout: jobMsMax });
     let errors = '';
@@ -40,7 +45,7 @@ async function openInterfaces(cluster, processes) {
     const work = lines === undefined ? during?.(child) : readLines(child.stdout, lines);
     try {
       const [code] = await Promise.race([closed, work?.then(() => [0]) ?? closed]);
-      if (code !== 0) throw new Error(`exit status ${code}: ${errors}`);
+      if (code !== status) throw new Error(`exit status ${code}: ${errors}`);
     } finally {
       child.kill('SIGKILL');
       await closed;
@@ -85,7 +90,7 @@ async function openInterfaces(cluster, processes) {
 }
 
 /** Returns the CPU seconds of the client and the member, and the peak memory of the process that does the job. */
-async function measureJobs(dir, size, names) {
+async function measureJobs(dir, fill, selected) {
   const cluster = new Cluster('tsetcd', { dir });
   const standby = new Cluster('tsetcd', { dir });
   const processes = new Set();
@@ -95,16 +100,16 @@ async function measureJobs(dir, size, names) {
     await Promise.all([cluster.start(), standby.start()]);
     via = await openInterfaces(cluster, processes);
     client = library().connect({ endpoints: cluster.endpoints, transport: 'builtin' });
-    const store = { ...(await fillStore(client, via.dir, size)), standby: standby.members[0] };
+    const store = { ...(await fill(client, via)), client, standby: standby.members[0] };
     const readCpu = () => cluster.cpu() + standby.cpu() + cpuSeconds(via.ui.pid) + readEndedChildrenCpuSeconds();
-    for (const name of names) {
+    for (const [name, job] of selected) {
       let mb = 0;
       const sample = () => {
         for (const pid of processes) mb = Math.max(mb, tryReadMemory(pid));
       };
       const [before, timer] = [readCpu(), setInterval(sample, sampleMs)];
       try {
-        await jobs[name](via, store);
+        await job(via, store);
         sample();
         costs.set(name, { cpu: Math.max(readCpu() - before, cpuSecondsMin), mb });
       } catch (error) {
@@ -130,27 +135,72 @@ function tryReadMemory(pid) {
   }
 }
 
+function printTable(title, columns, rows) {
+  const print = (name, cells) => console.log(name.padEnd(68) + cells.map((cell) => cell.padStart(10)).join(''));
+  if (rows.length > 0) print(title, columns);
+  for (const { name, ...figures } of rows)
+    print(
+      name,
+      Object.values(figures).map((figure) => figure.toFixed(1)),
+    );
+}
+
+/** @param fill  takes the size after the arguments that `measureJobs` passes */
+async function measureGrowth(dir, size, fill, selected) {
+  const usual = await measureJobs(dir, (client, via) => fill(client, via, size), selected);
+  const large = await measureJobs(dir, (client, via) => fill(client, via, 10 * size), selected);
+  const rows = [...large].flatMap(([name, { cpu, mb }]) => {
+    const small = usual.get(name);
+    if (small === undefined) return [];
+    return [{ name, cpu, cpuGrowth: cpu / small.cpu, mb, memoryGrowth: mb / Math.max(1, small.mb) }];
+  });
+  rows.sort((a, b) => b.cpuGrowth - a.cpuGrowth);
+  printTable('at ten times the usual size', ['CPU s', 'growth', 'MB', 'growth'], rows);
+  return rows;
+}
+
+async function measureSparse(dir, groups, selected) {
+  const costs = await measureJobs(dir, (client, via) => fillSparseStore(client, via, groups), selected);
+  const rows = [...costs].flatMap(([name, { cpu, mb }]) => {
+    const one = name.endsWith('(all)') ? costs.get(name.replace('(all)', '(one)')) : undefined;
+    return one === undefined ? [] : [{ name: name.replace(' (all)', ''), cpu, mb, extraMB: mb - one.mb }];
+  });
+  rows.sort((a, b) => b.extraMB - a.extraMB);
+  printTable(`1 % of ${Math.round((groups * groupBytes) / 1e6)} MB`, ['CPU s', 'MB', 'over one'], rows);
+  return rows;
+}
+
+const nameJobs = (group, table) => Object.entries(table).map(([name, job]) => [`${group}: ${name}`, job]);
+
 export const breadth = (count) => ({
   bare: true,
   once: true,
   only: 'tsetcd',
   async run({ dir }, { loads }) {
-    const names = Object.keys(jobs).filter((name) => loads?.some((part) => name.includes(part)) ?? true);
-    const usual = await measureJobs(dir, count(usualKeys), names);
-    const large = await measureJobs(dir, 10 * count(usualKeys), names);
-    const rows = [...large].flatMap(([name, { cpu, mb }]) => {
-      const small = usual.get(name);
-      return small === undefined ? [] : [{ name, cpu, cpuGrowth: cpu / small.cpu, mb, memoryGrowth: mb / small.mb }];
-    });
-    rows.sort((a, b) => b.cpuGrowth - a.cpuGrowth);
-    const print = (name, cells) => console.log(name.padEnd(68) + cells.map((cell) => cell.padStart(10)).join(''));
-    print('at ten times the usual size', ['CPU s', 'growth', 'MB', 'growth']);
-    for (const { name, ...figures } of rows)
-      print(
-        name,
-        Object.values(figures).map((figure) => figure.toFixed(1)),
+    const [usual, sparse, wide] = [
+      nameJobs('usual', jobs),
+      nameJobs('sparse', sparseJobs),
+      nameJobs('wide', wideJobs),
+    ].map((all) => all.filter(([name]) => loads?.some((part) => name.includes(part)) ?? true));
+    const rows = [];
+    if (usual.length > 0)
+      rows.push(
+        ...(await measureGrowth(dir, count(usualKeys), (client, via, size) => fillStore(client, via.dir, size), usual)),
       );
-    const findWorst = (field) => Math.max(...rows.map((row) => row[field]));
-    return { worstCpuGrowth: findWorst('cpuGrowth'), worstMemoryGrowth: findWorst('memoryGrowth') };
+    if (sparse.length > 0)
+      rows.push(...(await measureSparse(dir, count(Math.round(sparseStoreBytes / groupBytes)), sparse)));
+    if (wide.length > 0)
+      rows.push(
+        ...(await measureGrowth(dir, count(usualUsers), (client, via, size) => ({ size }), [
+          ...nameJobs('wide', wideSetup),
+          ...wide,
+        ])),
+      );
+    const findWorst = (field) => Math.max(0, ...rows.map((row) => row[field] ?? 0));
+    return {
+      worstCpuGrowth: findWorst('cpuGrowth'),
+      worstMemoryGrowth: findWorst('memoryGrowth'),
+      worstSparseExtraMB: findWorst('extraMB'),
+    };
   },
 });

@@ -2,9 +2,8 @@
 // Commands whose work does not depend on the data, such as `cert`, `context` and `member`, are left out.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { freePorts } from '../../support/free-ports.mjs';
-import { sleep } from '../../support/wait.mjs';
 import { library } from '../loads.mjs';
+import { carryOut, download, mirror, throughProxy } from './steps.mjs';
 
 const opsPerTxn = 100;
 const times = (n, make) => Array.from({ length: Math.ceil(n) }, (_, i) => make(i));
@@ -159,26 +158,6 @@ const shopInJson = { key: btoa(shop.start), range_end: btoa(shop.end) };
 async function repeat(n, work) {
   for (let i = 0; i < n; i++) await work(i);
 }
-async function carryOut(via, batch) {
-  const { revision } = JSON.parse(await via.console('plan', batch));
-  await via.console('carryOut', { id: batch.what, batch, revision });
-}
-
-async function getThroughProxy(via, start) {
-  const address = `127.0.0.1:${(await freePorts(1))[0]}`;
-  const during = () =>
-    via.command(`get shop/ --prefix --endpoints ${address} --dial-timeout 30s --command-timeout 60s`);
-  await via.command(`${start} --endpoints ${via.endpoint} --listen-addr ${address}`, { during });
-}
-async function mirror(via, standby, command, name, keys) {
-  const range = { key: btoa(`${name}/`), range_end: btoa(`${name}0`), count_only: true };
-  async function during(child) {
-    while (child.exitCode === null && !child.killed && !((await standby.ask('kv/range', range)).count >= keys))
-      await sleep(200);
-  }
-  await via.command(`${command} --prefix ${name}/ ${standby.endpoint}`, { during });
-}
-const download = async (via, request) => via.download(JSON.parse(await via.console('ticket', request)).path);
 const putLines = (n, prefix) => times(n, (i) => `put ${prefix}/${i} ${hex(i)}\n`).join('');
 
 export const jobs = {
@@ -192,8 +171,8 @@ export const jobs = {
   'del, undelete': (via) => via.command('del counter').then(() => via.command('undelete counter')),
   'make-mirror': (via, { standby, size }) => mirror(via, standby, 'make-mirror', 'env', size / 10),
   'make-mirror --sync': (via, { standby, size }) => mirror(via, standby, 'make-mirror --sync', 'shop', size),
-  'get through grpc-proxy': (via) => getThroughProxy(via, 'grpc-proxy start'),
-  'get through gateway': (via) => getThroughProxy(via, 'gateway start'),
+  'get through grpc-proxy': (via) => throughProxy(via, 'grpc-proxy start', 'get shop/ --prefix'),
+  'get through gateway': (via) => throughProxy(via, 'gateway start', 'get shop/ --prefix'),
   ...Object.fromEntries(libraryJobs.map((name) => [`library: ${name}`, (via, { size }) => via.library(name, size)])),
   'JSON: range': (via) => via.http('v3/kv/range', shopInJson),
   'JSON: txn': (via) => via.http('v3/kv/txn', { success: [{ request_range: shopInJson }] }),

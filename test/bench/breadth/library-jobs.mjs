@@ -1,4 +1,5 @@
-// `node library-jobs.mjs URL JOB SIZE`: one job of `breadth` on the library's default transport, with the data of jobs.mjs.
+// `node library-jobs.mjs URL JOB SIZE`: one job of `breadth` on the library's default transport, with the data of jobs.mjs
+// or sparse-jobs.mjs.
 import assert from 'node:assert/strict';
 import { library } from '../loads.mjs';
 
@@ -29,6 +30,7 @@ async function consume(iterable, total, count) {
 }
 const readTwice = (layered) => repeat(size / 50, (i) => layered.get(`env/SETTING_${i % Math.ceil(size / 100)}`));
 const countKeys = ({ kvs }) => kvs.length;
+const sparsePrefix = size === 1 ? 'one/' : 'few/';
 
 const jobs = {
   put: () => repeat(size / 10, (i) => client.put(`library/${i}`, 'value')),
@@ -91,6 +93,17 @@ const jobs = {
   async services() {
     await repeat(size / 100, (i) => lib.registerService(client, 'services/web', `10.0.0.1:${1000 + i}`));
     assert.equal((await lib.listService(client, 'services/web')).length, size / 100);
+  },
+  'sparse list': async () => assert.equal((await client.list(sparsePrefix)).length, size),
+  'sparse view': async () =>
+    assert.equal((await client.view(sparsePrefix, { parse: (text, key, bytes) => bytes })).size, size),
+  'sparse watch': () =>
+    consume(client.watch(sparsePrefix, { prefix: true, startRevision: 1 }), size, ({ events }) => events.length),
+  async 'sparse pages'() {
+    const kept = [];
+    for await (const { kvs } of client.pages('app/'))
+      for (const { key, value } of kvs) if (kept.length < size && key.includes('wanted')) kept.push(String(value));
+    assert.equal(kept.length, size);
   },
 };
 
