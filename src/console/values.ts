@@ -3,6 +3,7 @@ import { isUtf8 } from 'node:buffer';
 import { stringifyDecodedJson } from '../decode/json-text.ts';
 import { decodeKubernetes, isKubernetesProtobuf } from '../decode/kubernetes.ts';
 import { isKubernetesCompressed } from '../decode/kubernetes-compression.ts';
+import { decodedCharsMax } from '../decode/size-limits.ts';
 import { BadRequest, toJsonBytes } from './bytes.ts';
 import type { JsonBytes, ServerDecodedFormat, ValueKind } from './protocol.ts';
 
@@ -34,13 +35,13 @@ export async function decodeValueToJson(
 ): Promise<string> {
   switch (as) {
     case 'kubernetes': {
-      if (!isKubernetesCompressed(value)) return stringifyDecodedJson(mapDecodeErrors(() => decodeKubernetes(value)));
+      if (!isKubernetesCompressed(value)) return decodeToLine(() => decodeKubernetes(value));
       const { createValueDecoder } = await import('../decode/values.ts');
       return mapDecodeErrors(() => createValueDecoder(as)(value).json());
     }
     case 'proto': {
       const { decodeProto } = await import('../decode/proto.ts');
-      return stringifyDecodedJson(mapDecodeErrors(() => decodeProto(value, proto.schema, proto.type)));
+      return decodeToLine(() => decodeProto(value, proto.schema, proto.type));
     }
     default:
       throw new BadRequest('unknown value format');
@@ -51,6 +52,9 @@ export async function listSchemaMessageTypes(schema: string): Promise<readonly s
   const { listProtoMessageTypes } = await import('../decode/proto.ts');
   return mapDecodeErrors(() => listProtoMessageTypes(schema));
 }
+
+const decodeToLine = (decode: () => unknown): string =>
+  mapDecodeErrors(() => stringifyDecodedJson(decode(), 'json', decodedCharsMax));
 
 /** Reports an undecodable value as a bad request, not as an internal error. */
 function mapDecodeErrors<T>(work: () => T): T {

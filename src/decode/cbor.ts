@@ -5,6 +5,7 @@
 import { isUtf8 } from 'node:buffer';
 import { ProtoDecodeError } from '../api/proto-io.ts';
 import { asBuffer } from '../base/bytes.ts';
+import { CollectionLimit } from './size-limits.ts';
 
 /** Deepest nesting that is accepted. */
 const depthMax = 500;
@@ -41,6 +42,7 @@ export function decodeCbor(value: Uint8Array): unknown {
 
 class CborReader {
   readonly #bytes: Buffer;
+  readonly #limit = new CollectionLimit();
   at = 0;
 
   constructor(bytes: Buffer) {
@@ -79,7 +81,7 @@ class CborReader {
     this.#each(info, () => {
       const [kind, length] = this.#head();
       if (kind !== major) throw new ProtoDecodeError('invalid CBOR: a chunk of a string has another type');
-      chunks.push(this.#take(Number(this.#argument(length))));
+      chunks.push(this.#limit.admit(this.#take(Number(this.#argument(length)))));
     });
     return Buffer.concat(chunks);
   }
@@ -102,12 +104,12 @@ class CborReader {
         return bytes.toString('utf8');
       }
       case Major.List: {
-        const list: unknown[] = [];
+        const list = this.#limit.admit<unknown[]>([]);
         this.#each(info, () => list.push(this.item(depth + 1, bytesAs)));
         return list;
       }
       case Major.Map: {
-        const map = new Map<unknown, unknown>();
+        const map = this.#limit.admit(new Map<unknown, unknown>());
         this.#each(info, () => map.set(this.#key(depth + 1), this.item(depth + 1, bytesAs)));
         return map;
       }

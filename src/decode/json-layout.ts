@@ -83,7 +83,8 @@ export function* indentedJsonChunks(text: string, length: number): Generator<str
     if (isJsonCloseBracket(c)) indent = indent.slice(0, -2);
     if (isJsonCloseBracket(c) ? !opened : opened || before === comma) {
       if (out.length >= length) {
-        yield `${out}\n`;
+        // Unlike a concatenation, a join frees the many small strings.
+        yield [out, '\n'].join('');
         out = indent.slice(1);
       } else out += indent;
     }

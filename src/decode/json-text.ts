@@ -3,6 +3,7 @@
  * objects would lose.
  */
 import { ProtoDecodeError } from '../api/proto-io.ts';
+import { tooLargeToDecodeError } from './size-limits.ts';
 import { JsonReader, type JsonBuilder } from './json-reader.ts';
 
 /** The content of a JSON text; integers beyond 2^53 are `bigint`. */
@@ -66,9 +67,10 @@ function toJsonTree(content: unknown, depth: number): JsonTree {
  * Writes decoded content as one line of JSON. Accepts objects, maps and integers of any size. NaN and the infinities
  * are written as strings.
  * @param dialect  `yaml` is for `jsonToYaml`: NaN, the infinities, and keys that are numbers or booleans keep their types
+ * @param charsMax  for all names and scalars together
  * @throws ProtoDecodeError
  */
-export function stringifyDecodedJson(content: unknown, dialect: 'json' | 'yaml' = 'json'): string {
+export function stringifyDecodedJson(content: unknown, dialect: 'json' | 'yaml' = 'json', charsMax = Infinity): string {
   const around: object[] = [];
   const within = (o: object, write: () => string): string => {
     if (around.length > depthMax) throw new ProtoDecodeError('the value is nested too deeply');
@@ -78,16 +80,21 @@ export function stringifyDecodedJson(content: unknown, dialect: 'json' | 'yaml' 
     around.pop();
     return text;
   };
+  let chars = 0;
+  const count = (text: string): string => {
+    if ((chars += text.length) > charsMax) throw tooLargeToDecodeError();
+    return text;
+  };
   const json = (v: unknown): string => {
     if (Array.isArray(v)) return within(v, () => `[${v.map(json).join(',')}]`);
     if (typeof v === 'object' && v !== null) {
       const fields = v instanceof Map ? [...(v as Map<unknown, unknown>)] : Object.entries(v);
-      return within(v, () => `{${fields.map(([name, item]) => `${formatName(name)}:${json(item)}`).join(',')}}`);
+      return within(v, () => `{${fields.map(([name, item]) => `${count(formatName(name))}:${json(item)}`).join(',')}}`);
     }
     if (typeof v === 'bigint') return String(v);
     if (typeof v === 'number' && !Number.isFinite(v))
       return dialect === 'json' ? `"${v}"` : Number.isNaN(v) ? '.nan' : v < 0 ? '-.inf' : '.inf';
-    return Object.is(v, -0) ? '-0' : (JSON.stringify(v) ?? 'null');
+    return Object.is(v, -0) ? '-0' : count(JSON.stringify(v) ?? 'null');
   };
   const formatName = (name: unknown): string => {
     if (typeof name === 'object' && name !== null) return JSON.stringify(json(name));

@@ -9,6 +9,8 @@ const [comma, quote, brace] = [0x2c, 0x22, 0x7b];
 
 /** Longest key that YAML accepts without the explicit mark `?`, in characters. */
 const nameMax = 1024;
+/** A length for `jsonToYamlChunks`. Until a piece is complete, each of its lines takes over 100 bytes. */
+export const yamlChunkChars = 64 * 1024;
 
 /** Selects strings that get double quotes even if YAML needs none. */
 export type QuoteRule = (text: string) => boolean;
@@ -47,7 +49,7 @@ interface Collection {
 
 /** A JSON text as YAML, with a final newline. */
 export function jsonToYaml(json: string, isQuoted?: QuoteRule): string {
-  return [...jsonToYamlChunks(json, Infinity, isQuoted)].join('');
+  return [...jsonToYamlChunks(json, yamlChunkChars, isQuoted)].join('');
 }
 
 /** A JSON text as YAML, in pieces of whole lines, each at least `length` long. */
@@ -68,7 +70,8 @@ export function* jsonToYamlChunks(json: string, length: number, isQuoted?: Quote
     if (inner !== undefined) {
       if (!inline) {
         if (out.length >= length) {
-          yield `${out}\n`;
+          // Unlike a concatenation, a join frees the many small strings.
+          yield [out, '\n'].join('');
           out = inner.indent;
         } else out += `\n${inner.indent}`;
       }

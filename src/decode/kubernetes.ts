@@ -6,6 +6,7 @@
 import { ProtoDecodeError, ProtoReader } from '../api/proto-io.ts';
 import { asBuffer, utf8Text } from '../base/bytes.ts';
 import { formatDuration } from '../base/duration.ts';
+import { CollectionLimit } from './size-limits.ts';
 import { parseJsonTree } from './json-text.ts';
 import schemaData from './kubernetes-schema.json' with { type: 'json' };
 
@@ -57,6 +58,7 @@ type Json = Record<string, unknown>;
 /** Reads one object, and notes the fields that the schema lacks. */
 class ObjectReader extends ProtoReader {
   unknownFields: Set<string> | undefined;
+  readonly limit = new CollectionLimit();
 }
 
 /**
@@ -96,7 +98,7 @@ export function decodeKubernetes(value: Uint8Array, unknownFields?: Set<string>)
 function readMessage(position: number, reader: ObjectReader, end: number, owner: string): Json {
   reader.enter();
   const fields = schema.messages[position] ?? [];
-  const out: Json = {};
+  const out = reader.limit.admit<Json>({});
   while (reader.pos < end) {
     const tag = reader.varint32();
     const field = fields.find(([number]) => number === tag >>> 3);

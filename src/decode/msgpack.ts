@@ -4,6 +4,7 @@
  */
 import { ProtoDecodeError, ProtoWriter } from '../api/proto-io.ts';
 import { asBuffer } from '../base/bytes.ts';
+import { CollectionLimit } from './size-limits.ts';
 import type { JsonTree } from './json-text.ts';
 
 /** Deepest nesting that is accepted. */
@@ -22,6 +23,7 @@ export function decodeMsgpack(value: Uint8Array): unknown {
 
 class MsgpackReader {
   readonly #bytes: Buffer;
+  readonly #limit = new CollectionLimit();
   at = 0;
 
   constructor(bytes: Buffer) {
@@ -83,13 +85,13 @@ class MsgpackReader {
   }
 
   #list(length: number, depth: number): unknown[] {
-    const list: unknown[] = [];
+    const list = this.#limit.admit<unknown[]>([]);
     while (list.length < length) list.push(this.value(depth + 1));
     return list;
   }
 
   #map(size: number, depth: number): Map<unknown, unknown> {
-    const map = new Map<unknown, unknown>();
+    const map = this.#limit.admit(new Map<unknown, unknown>());
     for (let i = 0; i < size; i++) {
       const key = this.value(depth + 1);
       map.set(key, this.value(depth + 1));
@@ -101,7 +103,7 @@ class MsgpackReader {
     const type = this.#take(1).readInt8();
     const data = this.#take(length);
     if (type !== -1)
-      return new Map<string, unknown>([...Object.entries({ extension: type, data: data.toString('base64') })]);
+      return this.#limit.admit(new Map(Object.entries({ extension: type, data: data.toString('base64') })));
     const [seconds, nanos] =
       length === 4
         ? [data.readUInt32BE(), 0]

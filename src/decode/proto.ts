@@ -5,6 +5,7 @@
  */
 import { ProtoDecodeError, ProtoReader } from '../api/proto-io.ts';
 import { asBuffer } from '../base/bytes.ts';
+import { CollectionLimit } from './size-limits.ts';
 import { templateMarks } from './template-marks.ts';
 import { wellKnownTypeToJson } from './proto-well-known.ts';
 import {
@@ -87,6 +88,7 @@ type Json = Record<string, unknown>;
 class Decoder {
   readonly #schema: ProtoSchema;
   readonly #reader: ProtoReader;
+  readonly #limit = new CollectionLimit();
   readonly #options: ProtoDecodeOptions;
 
   constructor(schema: ProtoSchema, reader: ProtoReader, options: ProtoDecodeOptions) {
@@ -99,7 +101,7 @@ class Decoder {
     const reader = this.#reader;
     reader.enter();
     const fields = this.#schema.messages.get(type);
-    const out = Object.create(null) as Json;
+    const out = this.#limit.admit(Object.create(null) as Json);
     while (reader.pos < end) {
       const tag = reader.varint32();
       const field = fields?.get(tag >>> 3);
@@ -142,7 +144,7 @@ class Decoder {
         else if (tag >>> 3 === 2) value = this.#value(scope, type, tag & 7);
         else reader.skip(tag);
       }
-      const map = (out[name] ??= Object.create(null)) as Json;
+      const map = (out[name] ??= this.#limit.admit(Object.create(null) as Json)) as Json;
       map[String(key)] = value;
       return;
     }

@@ -3,6 +3,7 @@ import { isUtf8 } from 'node:buffer';
 import { ProtoDecodeError } from '../api/proto-io.ts';
 import { utf8Text } from '../base/bytes.ts';
 import { decodeCbor, isCbor } from './cbor.ts';
+import { decodedCharsMax, tooLargeToDecodeError } from './size-limits.ts';
 import {
   skipJsonWhitespace,
   isJsonCloseBracket,
@@ -102,19 +103,23 @@ export function createValueDecoder(form: ValueFormat, proto?: ProtoSchemaSource)
  */
 const depthMax = 400;
 
-/** Returns a JSON text unchanged. @throws ProtoDecodeError if it nests too deep to be printed */
-function checkDepth(json: string): string {
-  let depth = 0;
+/**
+ * Returns a JSON text unchanged.
+ * @throws ProtoDecodeError if it nests too deep to be printed, or indenting would add more than `charsMax`
+ */
+function checkDepth(json: string, charsMax = Infinity): string {
+  let [depth, chars] = [0, 0];
   for (let at = skipJsonWhitespace(json, 0); at < json.length; at = skipJsonWhitespace(json, jsonTokenEnd(json, at))) {
     if (isJsonCloseBracket(json.charCodeAt(at))) depth--;
     else if (isJsonOpenBracket(json.charCodeAt(at)) && ++depth > depthMax)
       throw new ProtoDecodeError('the value is nested too deeply');
+    if (',[{'.includes(json.charAt(at)) && (chars += 2 * depth) > charsMax) throw tooLargeToDecodeError();
   }
   return json;
 }
 
 function structure(form: DecodedValue['form'], content: unknown): DecodedValue {
-  const line = checkDepth(stringifyDecodedJson(content));
+  const line = checkDepth(stringifyDecodedJson(content, 'json', decodedCharsMax), decodedCharsMax);
   return { form, json: () => line, text: () => jsonToYaml(stringifyDecodedJson(content, 'yaml')).slice(0, -1) };
 }
 

@@ -1,5 +1,5 @@
 /** `-w yaml`: the JSON output as YAML, one document per response. */
-import { jsonToYaml } from '../../decode/json-yaml.ts';
+import { jsonToYaml, jsonToYamlChunks, yamlChunkChars } from '../../decode/json-yaml.ts';
 import { writeStdout } from '../process/output.ts';
 import { createJsonLineFormat, formatMessageJson, jsonStyleFromOptions } from './json.ts';
 import { wholeRangePrinter, type OutputFormat, type RangeSink, type RangeMetadata } from './response-kinds.ts';
@@ -19,8 +19,7 @@ export function yamlFormat(options: PrintOptions): OutputFormat {
         // Convert a limited number of key-value pairs at a time, to bound the memory.
         for (let at = 0; at < kvs.length; at += kvsPerBatch) {
           const list = kvs.slice(at, at + kvsPerBatch).map((kv) => formatMessageJson('mvccpb.KeyValue', kv, style));
-          const text = jsonToYaml(`{"kvs":[${list.join(',')}]}`);
-          writeStdout(any ? text.slice(text.indexOf('\n') + 1) : text);
+          writeYaml(`{"kvs":[${list.join(',')}]}`, (first) => (any ? first.slice(first.indexOf('\n') + 1) : first));
           any = true;
         }
       },
@@ -32,10 +31,16 @@ export function yamlFormat(options: PrintOptions): OutputFormat {
     };
   };
   return {
-    ...createJsonLineFormat(style, (json) => writeStdout(`---\n${jsonToYaml(json)}`)),
+    ...createJsonLineFormat(style, (json) => writeYaml(json, (first) => `---\n${first}`)),
     range,
     get: wholeRangePrinter(range),
   };
+}
+
+/** Writes in pieces, since the indentation of a decoded value may exceed the size of a string. */
+function writeYaml(json: string, begin: (first: string) => string): void {
+  let count = 0;
+  for (const chunk of jsonToYamlChunks(json, yamlChunkChars)) writeStdout(count++ === 0 ? begin(chunk) : chunk);
 }
 
 /** Key-value pairs that are converted at a time. */
