@@ -1,6 +1,7 @@
 /** Converts parsed YAML to maps, lists and scalars, in time linear in the size of the result. */
 import { type Document, isAlias, isCollection, isMap, isPair, isScalar, isSeq, type Pair, type Scalar } from 'yaml';
 import { ProtoDecodeError } from '../api/proto-io.ts';
+import { YamlTooLargeError } from '../base/text/yaml-documents.ts';
 import { hasImplicitType } from './yaml-scalar.ts';
 
 /** Deepest nesting that is accepted. */
@@ -35,6 +36,7 @@ export class YamlConverter {
   /** @throws ProtoDecodeError */
   convert(doc: Document): unknown {
     const [error] = doc.errors;
+    if (error instanceof YamlTooLargeError) throw new ProtoDecodeError(error.message);
     if (error?.code === 'RESOURCE_EXHAUSTION') throw this.#invalid('it is nested too deeply', { range: error.pos });
     if (error !== undefined) throw this.#invalid(error.message.split('\n', 1)[0] ?? '', { range: error.pos });
     this.#anchors.clear();

@@ -19,7 +19,6 @@ import { exportHeaderFields, isExportHeader, keyValueFieldNames, type Nesting } 
 
 /** Limits for one file. Its keys are held in memory, and aliases or long names let a small file have many. */
 export const flattenedKeysMax = 1_000_000;
-const charsMax = inputTextBytesMax;
 
 interface Leaf extends DocumentField {
   readonly value: string | Uint8Array;
@@ -69,6 +68,7 @@ export function flattenDocuments(
   documents: readonly DocumentTree[],
   file: string,
   firstLine: number,
+  charsMax = inputTextBytesMax,
 ): KeyValueWithLine[] {
   const leaves = new Map<string, Leaf>();
   const errors = new InputErrors();

@@ -17,6 +17,8 @@ export const invalidInputError = (text: string, reason?: string): OperationError
 export const inputTextBytesMax = 256 * 1024 * 1024;
 /** Like `inputTextBytesMax`, for YAML, which takes about thirty times its size in memory. */
 export const yamlBytesMax = 32 * 1024 * 1024;
+/** The keys and values that a YAML file may flatten to. Each key repeats the names of its parents. */
+export const flattenedYamlBytesMax = 3 * yamlBytesMax;
 /** Longest value that spans lines. After a quote that is not closed, this much of the file is held in memory. */
 export const multilineBytesMax = 32 * 1024 * 1024;
 export const multilineAdvice = 'store a longer value with `put --file`';

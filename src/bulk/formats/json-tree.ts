@@ -17,16 +17,21 @@ export interface JsonTreeWithLine {
 /**
  * The values of a text, in order. There may be several, as `jq` prints them, or none.
  * @param line  the line number at which the text begins.
+ * @param onValue  called for each value, and may throw
  * @throws OperationError
  */
-export function parseJsonTrees(text: string, file: string, line = 1): JsonTreeWithLine[] {
+export function parseJsonTrees(text: string, file: string, line = 1, onValue?: () => void): JsonTreeWithLine[] {
   const errors = new InputErrors();
+  const count = <T>(value: T): T => {
+    onValue?.();
+    return value;
+  };
   const builder: JsonBuilder<DocumentTree, DocumentMap> = {
     depthMax: documentDepthMax,
-    string: (value) => value,
-    literal: (value) => (value === 'null' ? null : value),
-    list: (items) => items,
-    object: (at) => new DocumentMap(at),
+    string: count,
+    literal: (value) => count(value === 'null' ? null : value),
+    list: count,
+    object: (at) => count(new DocumentMap(at)),
     addField: (to, field) => errors.attempt(() => to.add(field, file)),
     excerpt: quoteExcerpt,
     syntaxError: (cause, at) =>

@@ -10,12 +10,13 @@ import { readDotenvKeyValues } from './env-file.ts';
 import { readYamlExport } from './exported-yaml.ts';
 import { detectKeyValueFileFormat, formatFromName, type KeyValueFileFormat } from './file-format.ts';
 import {
+  flattenedYamlBytesMax,
+  type InputLine,
+  inputTextBytesMax,
   invalidInputError,
   isCommentLine,
-  type InputLine,
-  readInputLines,
   openInputAsUtf8,
-  inputTextBytesMax,
+  readInputLines,
   readInputText,
   yamlBytesMax,
 } from './input-text.ts';
@@ -44,6 +45,8 @@ const firstLinesMax = 10;
 const firstCharsMax = 1024 * 1024;
 /** Further warnings about a file are omitted. */
 const warningsMax = 20;
+/** Keeps a YAML file in JSON's syntax within the memory of any other. */
+const jsonInYamlValuesMax = 500_000;
 /** Documents of these sizes take about a second to parse. */
 const slowParseBytes = { yaml: 256 * 1024, json: 4 * 1024 * 1024 };
 
@@ -140,7 +143,13 @@ async function includesRecord(values: AsyncIterable<JsonTreeWithLine> | Iterable
 function readDocuments(
   name: string,
   trees: readonly DocumentTree[],
-  { bytes, line, flatten, profiles }: ReadOptions & { readonly bytes: number; readonly line: number },
+  {
+    bytes,
+    line,
+    flatten,
+    profiles,
+    flattenedBytesMax,
+  }: ReadOptions & { readonly bytes: number; readonly line: number; readonly flattenedBytesMax?: number },
 ): KeyValueFileContent {
   const [root] = trees;
   const exported = root instanceof DocumentMap && isExportHeader(root) ? root : undefined;
@@ -154,7 +163,7 @@ function readDocuments(
   const read = (some: readonly DocumentTree[]): KeyValueWithLine[] =>
     mapReportingAll(some, (tree) => (flattens(tree) ? [] : extractUnflattened(tree, name, { alone: true, line })))
       .flat()
-      .concat(flattenDocuments(some.filter(flattens), name, line));
+      .concat(flattenDocuments(some.filter(flattens), name, line, flattenedBytesMax));
   const list = readProfileDocuments({ file: name, documents, listSettings: listProfileSettings, read }, profiles);
   return {
     prefix,
@@ -193,12 +202,14 @@ function readJsonLines(
   });
 }
 
-function readJsonDocument(fd: number, name: string, options: ReadOptions): KeyValueFileContent {
+function readJsonDocument(fd: number, name: string, options: ReadOptions, onValue?: () => void): KeyValueFileContent {
   const bytes = fstatSync(fd).size;
   if (bytes > slowParseBytes.json) options.onSlowParse?.(name);
   const values = parseJsonTrees(
     readInputText(fd, name, { bytesMax: inputTextBytesMax, advice: 'use JSON lines, as `export` writes them' }),
     name,
+    1,
+    onValue,
   );
   const [first] = values;
   if (first === undefined) throw noKeysError(name);
@@ -214,9 +225,17 @@ async function yaml(
   lines: readonly InputLine[],
   options: ReadOptions,
 ): Promise<KeyValueFileContent> {
+  let values = 0;
+  const countValue = (): void => {
+    if (++values > jsonInYamlValuesMax)
+      throw invalidInputError(
+        `${name}: the YAML has more than ${jsonInYamlValuesMax} values: split the file, or pass --format json`,
+        'yamlTooLarge',
+      );
+  };
   // JSON is valid YAML with the same meaning, and its parser needs far less time and memory.
   const json = /^\s*[[{]/.test(lines[0]?.text ?? '')
-    ? (readJsonLines(fd, name, lines, options) ?? tryParseJson(() => readJsonDocument(fd, name, options)))
+    ? (readJsonLines(fd, name, lines, options) ?? tryParseJson(() => readJsonDocument(fd, name, options, countValue)))
     : undefined;
   const known = json ?? (await readYamlExport(fd, name));
   if (known !== undefined) return known;
@@ -226,6 +245,7 @@ async function yaml(
   return readDocuments(name, parseYamlTrees(text, name, 1, options.flatten), {
     bytes: fstatSync(fd).size,
     line: lines[0]?.number ?? 1,
+    flattenedBytesMax: flattenedYamlBytesMax,
     ...options,
   });
 }

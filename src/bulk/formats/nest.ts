@@ -4,11 +4,12 @@ import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { asBuffer } from '../../base/bytes.ts';
 import { OperationError } from '../../base/operation-error.ts';
 import { quote } from '../../base/text/quote.ts';
+import { hasTooManyYamlTokens } from '../../base/text/yaml-documents.ts';
 import { jsonToYaml } from '../../decode/json-yaml.ts';
 import { appendSlash, endsInWord } from '../prefix-checks.ts';
 import { documentDepthMax, DocumentMap, type DocumentTree, isDocumentList } from './document-tree.ts';
 import { flattenedKeysMax, isApplicationDocument } from './flatten.ts';
-import { inputTextBytesMax, yamlBytesMax } from './input-text.ts';
+import { flattenedYamlBytesMax, inputTextBytesMax, yamlBytesMax } from './input-text.ts';
 
 type Branch = Map<string, Branch | string>;
 
@@ -69,6 +70,8 @@ export class NestedDocument {
     const bytesMax = format === 'json' ? inputTextBytesMax : yamlBytesMax;
     if (Buffer.byteLength(text) > bytesMax)
       throw noNestedFormError(`a ${format} file may have at most ${bytesMax} bytes`);
+    if (format === 'yaml' && (this.#bytes > flattenedYamlBytesMax || hasTooManyYamlTokens(text)))
+      throw noNestedFormError('there are too many keys for a YAML file, so pass --format json');
     return text;
   }
 

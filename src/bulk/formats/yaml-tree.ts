@@ -1,12 +1,15 @@
 /** A YAML parser that keeps line numbers, and every value as it was written: 0012, 1.10 and True stay strings. */
 import { type Alias, isAlias, isMap, isScalar, isSeq, LineCounter, type Scalar } from 'yaml';
-import { parseYamlDocuments } from '../../base/text/yaml-documents.ts';
-import { quoteExcerpt, invalidInputError, inputTextBytesMax } from './input-text.ts';
+import type { OperationError } from '../../base/operation-error.ts';
+import { parseYamlDocuments, yamlTokensMax, YamlTooLargeError } from '../../base/text/yaml-documents.ts';
+import { quoteExcerpt, invalidInputError } from './input-text.ts';
 import { documentDepthMax, DocumentMap, type DocumentTree } from './document-tree.ts';
 import { mapReportingAll } from './input-errors.ts';
 
 /** Per-value overhead, in addition to its content, when measuring a document with its aliases expanded. */
-const valueBytes = 64;
+const valueBytes = 256;
+/** What aliases may add: some 250,000 values, about as many as a file may have itself. */
+const aliasBytesMax = 64 * 1024 * 1024;
 /**
  * Matches unquoted map keys that are valid YAML but probably mistakes: they start like a comment in another language,
  * or with a typographic quote.
@@ -138,14 +141,20 @@ class YamlReader {
       throw invalidInputError(`${where()}: undefined anchor &${alias.source}`, 'undefinedAnchor');
     this.#bytes += anchor.bytes;
     this.#aliasBytes += anchor.bytes;
-    if (this.#aliasBytes > inputTextBytesMax)
+    if (this.#aliasBytes > aliasBytesMax)
       throw invalidInputError(
-        `${where()}: too many aliases: they expand to more than ${inputTextBytesMax} bytes`,
+        `${where()}: too many aliases: they expand to more than ${aliasBytesMax} bytes`,
         'tooManyAliases',
       );
     return anchor.tree;
   }
 }
+
+const yamlTooLargeError = (file: string): OperationError =>
+  invalidInputError(
+    `${file}: the YAML has more than ${yamlTokensMax} tokens: split the file, or convert it to JSON`,
+    'yamlTooLarge',
+  );
 
 /**
  * All documents of the text.
@@ -165,6 +174,7 @@ export function parseYamlTrees(text: string, file: string, line = 1, isNested = 
   const reader = new YamlReader(lines, file, line, isNested);
   return mapReportingAll(docs, (doc) => {
     mapReportingAll(doc.errors, (wrong) => {
+      if (wrong instanceof YamlTooLargeError) throw yamlTooLargeError(file);
       const at = line - 1 + lines.linePos(wrong.pos[0]).line;
       const [what = ''] =
         wrong.code === 'RESOURCE_EXHAUSTION' ? ['it is nested too deeply'] : wrong.message.split('\n');
