@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { KV } from '../../api/gen/methods.ts';
@@ -20,6 +20,8 @@ import { ignoreInterrupt } from '../process/signals.ts';
 
 /** Longest name of the temporary file; with its extension, it must fit in 255 bytes. */
 const fileNameMax = 100;
+/** How much a file may grow in the editor, bytes. It is far above any request, and a larger file is not read. */
+const addedBytesMax = 32 * 1024 * 1024;
 
 /** A file name from the last part of the key, whose extension tells the editor the format. */
 function fileNameFor(key: string): string {
@@ -30,11 +32,11 @@ function fileNameFor(key: string): string {
 }
 
 /**
- * Runs the editor and returns the saved content. Does not block the event loop, so that connections stay open even if
+ * Runs the editor. Does not block the event loop, so that connections stay open even if
  * editing takes hours.
  * @throws CommandError
  */
-async function runEditor(env: NodeJS.ProcessEnv, file: string): Promise<Uint8Array> {
+async function runEditor(env: NodeJS.ProcessEnv, file: string): Promise<void> {
   const editor = env['VISUAL'] || env['EDITOR'] || defaultEditor;
   const { spawn } = await import('node:child_process');
   const restoreInterrupt = ignoreInterrupt();
@@ -54,8 +56,19 @@ async function runEditor(env: NodeJS.ProcessEnv, file: string): Promise<Uint8Arr
   } finally {
     restoreInterrupt();
   }
-  return readFileSync(file);
 }
+
+/** @throws CommandError if the file is too large for a value */
+function readSavedFile(file: string, before: Uint8Array): Uint8Array {
+  const { size } = statSync(file);
+  if (size <= before.length + addedBytesMax) return readFileSync(file);
+  throw new CommandError(ExitCode.Error, `nothing was written: the file has ${size} bytes, too many for a value`, {
+    reason: 'editRejected',
+  });
+}
+
+const isChanged = (file: string, before: Uint8Array): boolean =>
+  existsSync(file) && (statSync(file).size !== before.length || !equalBytes(readFileSync(file), before));
 
 const hasBom = (text: Uint8Array): boolean => text[0] === 0xef && text[1] === 0xbb && text[2] === 0xbf;
 
@@ -117,7 +130,8 @@ export const editCommand = defineCommand({
       chmodSync(dir, 0o700);
       writeFileSync(file, before, { mode: 0o600 });
       try {
-        const changed = stripAddedBom(await runEditor(inv.program.env, file), before);
+        await runEditor(inv.program.env, file);
+        const changed = stripAddedBom(readSavedFile(file, before), before);
         const newValue = equalBytes(changed, before) ? value : parseEditedValue(changed, before, form);
         if (equalBytes(newValue, value)) {
           writeStderr('nothing was changed\n');
@@ -128,7 +142,7 @@ export const editCommand = defineCommand({
       } catch (problem) {
         // If the editor was killed or lost its terminal, keep the file: it may contain hours of
         // work.
-        keep = existsSync(file) && !equalBytes(readFileSync(file), before);
+        keep = isChanged(file, before);
         if (keep) writeStderr(`Your text is in ${file}\n`);
         throw problem;
       }

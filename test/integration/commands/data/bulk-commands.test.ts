@@ -4,15 +4,15 @@ import {
   existsSync,
   mkdirSync,
   openSync,
-  readdirSync,
   readFileSync,
+  readdirSync,
   rmSync,
   statSync,
   symlinkSync,
   writeFileSync,
   writeSync,
 } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { CommandInvocation } from '../../../../src/commands/cli/invocation.ts';
 import { CliFixture } from '../../../support/command-line.ts';
@@ -782,6 +782,30 @@ describe('history, du and find', () => {
 describe('edit', () => {
   const edit = (script: string, ...words: string[]): ReturnType<CliFixture['run']> =>
     cli.run(['edit', ...words], { env: { PATH: process.env['PATH'], EDITOR: `sh -c '${script}' sh` } });
+
+  it('names the size of a value that is too large, and does not read a huge file', async () => {
+    const editTo = (bytes: number) =>
+      cli.run(['edit', 'e/large'], {
+        env: {
+          PATH: process.env['PATH'],
+          EDITOR: `'${process.execPath}' -e 'fs.truncateSync(process.argv[1], ${bytes})'`,
+        },
+      });
+    for (const [bytes, text] of [
+      [1_800_000, 'e/large (1800007 bytes with its value)'],
+      [5e9, 'the file has 5000000000 bytes'],
+    ] as const) {
+      const { code, stderr } = await editTo(bytes);
+      const kept = /^Your text is in (.*)$/m.exec(stderr)?.[1] ?? '';
+      expect({ code, stderr, size: statSync(kept).size }).toEqual({
+        code: 1,
+        stderr: expect.stringContaining(text),
+        size: bytes,
+      });
+      rmSync(dirname(kept), { recursive: true });
+    }
+    expect(await cli.pairs('e/large')).toEqual({});
+  });
 
   it("writes the edited value and keeps the key's lease", async () => {
     const { client } = cli.member;
