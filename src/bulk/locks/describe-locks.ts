@@ -3,11 +3,15 @@ import { Lease } from '../../api/gen/methods.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { bytesToLatin1, compareBytes, latin1ToBytes } from '../../base/bytes.ts';
 import { fetchRevisionTimesAndUsers } from '../../client/revision-metadata.ts';
+import { joinReads } from '../joined-reads.ts';
 import { countLockHolders, parseLockName } from '../lock-key.ts';
 import { mapWithConcurrency } from '../map-concurrently.ts';
 import { findRpcErrorCause, type RpcCaller } from '../txn-splitter.ts';
 import { lockCallsMax } from './find-lock-keys.ts';
 import { type ForeignKey, inspectQueue, type QueuedKey } from './inspect-queue.ts';
+
+/** The reads for more locks than this are joined. For few, that would only add a call whenever one read fails. */
+const separateLocksMax = 100;
 
 export interface LockParticipant {
   readonly kv: QueuedKey;
@@ -45,8 +49,9 @@ export async function describeLocks(
     queues.set(bytesToLatin1(name), queue);
     queue.push(kv);
   }
+  const reader = queues.size > separateLocksMax ? joinReads(caller) : caller;
   const inspected = await mapWithConcurrency([...queues], lockCallsMax, ([name, queue]) =>
-    inspectQueue(caller, latin1ToBytes(name), queue),
+    inspectQueue(reader, latin1ToBytes(name), queue),
   );
   // The suspected name comes first, so a lock's full queue replaces a leftover that was found under that name.
   const locks = [...new Map(inspected.map((lock) => [bytesToLatin1(lock.name), lock])).values()];
