@@ -3,6 +3,7 @@ import { enumName } from '../../api/enum-name.ts';
 import { Permission_Type as PermissionType } from '../../api/gen/authpb.ts';
 import { describeRange } from '../../api/key-range-text.ts';
 import { effectivePermissions } from '../../api/role-permissions.ts';
+import { mapWithConcurrency } from '../../bulk/map-concurrently.ts';
 import { confirmationFlags, confirmAction, confirmWithPreview } from '../cli/terminal/confirm.ts';
 import { badArgsError } from '../process/exit.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
@@ -152,18 +153,23 @@ async function listRoleAccess(inv: CommandInvocation, role: string): Promise<str
   return granted.map((p) => [enumName(PermissionType, p.permType).toLowerCase(), describeRange(p)]);
 }
 
+/** Concurrent calls while the users and their roles are read. */
+const callsMax = 16;
+
 async function printAccessTable(inv: CommandInvocation, users: readonly string[]): Promise<void> {
   const accessByRole = new Map<string, string[][]>();
-  const rows: string[][] = [];
-  for (const name of users) {
-    const { roles } = await inv.call(Auth.userGet, { name });
-    if (roles.length === 0) rows.push([name, '', '', '']);
-    for (const role of roles) {
-      const access = accessByRole.get(role) ?? (await listRoleAccess(inv, role));
-      accessByRole.set(role, access);
-      for (const cells of access) rows.push([name, role, ...cells]);
-    }
-  }
+  const held = await mapWithConcurrency(users, callsMax, async (name) => ({
+    name,
+    roles: (await inv.call(Auth.userGet, { name })).roles,
+  }));
+  await mapWithConcurrency([...new Set(held.flatMap(({ roles }) => roles))], callsMax, async (role) =>
+    accessByRole.set(role, await listRoleAccess(inv, role)),
+  );
+  const rows = held.flatMap(({ name, roles }) =>
+    roles.length === 0
+      ? [[name, '', '', '']]
+      : roles.flatMap((role) => (accessByRole.get(role) ?? []).map((cells) => [name, role, ...cells])),
+  );
   inv.print('rows', { header: ['user', 'role', 'permission', 'keys'], rows, isContinued: false });
 }
 
