@@ -4,6 +4,7 @@ import { Auth } from '../../api/gen/methods.ts';
 import { markOptional } from '../../api/optional-call.ts';
 import { effectivePermissions } from '../../api/role-permissions.ts';
 import { Code, RpcError } from '../../api/status.ts';
+import { compareBytes } from '../../base/bytes.ts';
 import { mapWithConcurrency } from '../../bulk/map-concurrently.ts';
 import { findEtcdErrorName } from '../../bulk/txn-splitter.ts';
 import { etcdErrorName } from '../../client/errors.ts';
@@ -68,14 +69,9 @@ async function fetchPermissions(access: ClusterAccess, options: CallLimits): Pro
   const granted = (
     await mapWithConcurrency(roles, rolesAtOnce, (role) => fetchRolePermissions(access, role, options.signal))
   ).flat();
-  const isWithin = (range: WireRange, other: WireRange): boolean => rangesCover([other], range);
   const rangesFor = (other: 'read' | 'write'): readonly AccessRange[] => {
     const ranges = granted.filter((p) => permissionTypeNames[p.permType] !== other);
-    return ranges
-      .filter(
-        (range, i) => !ranges.some((one, k) => k !== i && isWithin(range, one) && (k < i || !isWithin(one, range))),
-      )
-      .map(toAccessRange);
+    return omitContainedRanges(ranges).map(toAccessRange);
   };
   return { user, needsLogin: false, admin: false, roots: rangesFor('write'), writable: rangesFor('read') };
 }
@@ -109,4 +105,17 @@ export async function fetchRolePermissions(
 ): Promise<readonly WirePermission[]> {
   const { perm } = await access.client.call(Auth.roleGet, { role }, { timeoutMs: clusterCallTimeoutMs, signal });
   return effectivePermissions(role, perm);
+}
+
+/** Leaves out each range that another one contains, or that equals an earlier one. The order is kept. */
+export function omitContainedRanges(ranges: readonly WireRange[]): WireRange[] {
+  const isWithin = (range: WireRange, other: WireRange): boolean => rangesCover([other], range);
+  // The widest of the ranges with one start comes first.
+  const sorted = ranges.toSorted(
+    (a, b) => compareBytes(a.key, b.key) || Number(isWithin(a, b)) - Number(isWithin(b, a)),
+  );
+  const kept = new Set<WireRange>();
+  let last: WireRange | undefined;
+  for (const range of sorted) if (last === undefined || !isWithin(range, last)) kept.add((last = range));
+  return ranges.filter((range) => kept.delete(range));
 }

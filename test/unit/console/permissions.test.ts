@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { rangesCover } from '../../../src/console/bytes.ts';
+import { omitContainedRanges } from '../../../src/console/methods/permissions.ts';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 const range = (key: string, rangeEnd: string): { key: Uint8Array; rangeEnd: Uint8Array } => ({
@@ -19,4 +20,18 @@ it.each([
   ['is false when nothing is granted', [], range('b', ''), false],
 ])('rangesCover %s', (_name, granted, wanted, expected) => {
   expect(rangesCover(granted, wanted)).toBe(expected);
+});
+
+it('omitContainedRanges keeps the widest ranges and the first of equal ones, in their order', () => {
+  const ranges = [
+    range('x', ''),
+    range('b', 'c'),
+    range('a', ''),
+    range('a', 'd'),
+    range('c', 'e'),
+    range('a', 'd'),
+    range('y', '\0'),
+    range('z', ''),
+  ];
+  expect(omitContainedRanges(ranges).map((kept) => ranges.indexOf(kept as never))).toEqual([0, 3, 4, 6]);
 });
