@@ -24,7 +24,10 @@ export const readDiffSideKeyValues = (inv: CommandInvocation, side: DiffSide): S
 async function* scanKeyValues(inv: CommandInvocation, side: DiffSide): AsyncGenerator<KeyValue, undefined> {
   const range = side.one === true ? { key: side.prefix } : prefixRange(side.prefix);
   const request = { ...range, revision: side.revision };
-  for await (const { kvs } of readRangeInParts({ client: side.client, timeoutMs: inv.commandTimeoutMs }, request))
+  for await (const { kvs } of readRangeInParts(
+    { client: side.client, timeoutMs: inv.commandTimeoutMs, isScan: true },
+    request,
+  ))
     yield* kvs;
   return undefined;
 }

@@ -14,7 +14,7 @@ export async function replacedLeasedKey(
   { keys, ...range }: KeyRange & { readonly keys?: readonly Uint8Array[] | undefined },
   { from, to }: Record<'from' | 'to', number>,
 ): Promise<boolean> {
-  const reader = { client: await inv.client(), timeoutMs: inv.commandTimeoutMs };
+  const reader = { client: await inv.client(), timeoutMs: inv.commandTimeoutMs, isScan: true };
   try {
     const parts =
       keys === undefined

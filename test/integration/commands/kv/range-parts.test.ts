@@ -70,3 +70,26 @@ it('a paginated range restarts when its revision is compacted before the first o
   expect(names.length).toBe(keys);
   expect(revision).toBe(before + 1);
 });
+
+it('a scan reads a small range whole, but not one whose first keys hide its size', async () => {
+  expect(await read({ isScan: true })).toMatchObject({ names: (await read({})).names, parts: 2 });
+  const large = Array.from({ length: 40 }, (_, i) => `k/large${i}`);
+  for (const key of large) await member.client.put(key, Buffer.alloc(200_000));
+  const scanned = await read({ isScan: true, restBytesMax: 1_000_000 });
+  expect(scanned.names).toEqual((await read({})).names);
+  expect(scanned.parts).toBeGreaterThan(2);
+  await member.client.delete('k/large', { prefix: true });
+});
+
+it('a scan restarts when its revision is compacted before the first output', async () => {
+  const client = Object.create(member.client) as Client;
+  let calls = 0;
+  client.call = async (...args) => {
+    const response = await member.client.call(...args);
+    if (++calls === 1) await member.client.compact((await member.client.put('elsewhere', '')).header.revision);
+    return response;
+  };
+  Object.defineProperty(client, 'connection', { value: member.client.connection });
+  expect((await read({ client, isScan: true })).names.length).toBe(keys);
+  expect(calls).toBe(2);
+});
