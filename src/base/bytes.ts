@@ -56,11 +56,32 @@ export function utf8Text(b: Uint8Array): string {
   return asBuffer(b).utf8Slice(0, b.length);
 }
 
-/** A copy that shares no memory with its source. */
+/**
+ * A copy that shares no memory with its source, or with anything else. A small copy by `Buffer.from` would keep a whole
+ * block of Node's pool in memory.
+ */
 export function copyBytes(b: Uint8Array): Uint8Array {
   const out = Buffer.allocUnsafeSlow(b.length);
   out.set(b);
   return out;
+}
+
+/**
+ * Copies a message of plain objects and arrays, with `copyBytes` for its bytes. Decoded bytes are views, so a message that
+ * is kept would otherwise hold the whole page, response or file window that it came from.
+ */
+export function copyMessage<T>(message: T): T {
+  // A planned change names its key several times.
+  const copies = new Map<Uint8Array, Uint8Array>();
+  const copy = (part: unknown): unknown => {
+    if (typeof part !== 'object' || part === null) return part;
+    if (ArrayBuffer.isView(part)) return copies.getOrInsertComputed(part as Uint8Array, copyBytes);
+    if (Array.isArray(part)) return part.map(copy);
+    const fields: Record<string, unknown> = { ...part };
+    for (const name in fields) fields[name] = copy(fields[name]);
+    return fields;
+  };
+  return copy(message) as T;
 }
 
 /**

@@ -7,7 +7,7 @@ import { KV } from '../api/gen/methods.ts';
 import type { KeyValue } from '../api/gen/mvccpb.ts';
 import type { MessageInit } from '../api/proto-io.ts';
 import { Code } from '../api/status.ts';
-import { emptyBytes, equalBytes } from '../base/bytes.ts';
+import { copyMessage, emptyBytes, equalBytes } from '../base/bytes.ts';
 import { compare } from '../client/txn.ts';
 import type { PlannedChange } from './planned-change.ts';
 import {
@@ -85,14 +85,14 @@ export class GuardedChangeWriter {
         throw error;
       if (changes.length === 1 && first !== undefined) {
         if (!(await this.#isPermittedWithoutLease(first))) throw error;
-        this.foreign.push(first);
+        this.foreign.push(copyMessage(first));
         this.refusal = error as Error;
         return;
       }
       written = false;
     }
     if (written) this.#count(changes);
-    else if (changes.length === 1) this.lost.push(...(await this.#filterUnapplied(changes)));
+    else if (changes.length === 1) this.lost.push(...copyMessage(await this.#filterUnapplied(changes)));
     // Some key in the batch has changed. Retry each change in its own transaction, so that the rest still get written.
     else for (const one of await this.#filterUnapplied(changes)) await this.#writeSome([one]);
   }

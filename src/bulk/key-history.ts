@@ -2,7 +2,7 @@
 import { KV } from '../api/gen/methods.ts';
 import type { KeyValue } from '../api/gen/mvccpb.ts';
 import { errors, RpcError } from '../api/status.ts';
-import { emptyBytes } from '../base/bytes.ts';
+import { copyBytes, emptyBytes } from '../base/bytes.ts';
 import type { Timer } from '../base/clock.ts';
 import type { Client } from '../client/client.ts';
 import { EtcdError, WatchCanceledError } from '../client/errors.ts';
@@ -201,11 +201,11 @@ async function readKeyChanges(
     changes.splice(0, changes.length - limit);
     more = true;
   };
-  const compacted = await forEachHistoryEvent(client, { key, rangeEnd: new Uint8Array(0) }, span, (change) => {
-    const { kv, deleted } = change;
+  const compacted = await forEachHistoryEvent(client, { key, rangeEnd: new Uint8Array(0) }, span, ({ kv, deleted }) => {
     const { length } = kv.value;
-    // The event's own `kv.key` is a view that would keep the whole message in memory, so use `key`.
-    changes.push(length > valueBytesMax ? { kv: { ...kv, key, value: emptyBytes }, deleted, omitted: length } : change);
+    const isKept = length <= valueBytesMax;
+    const own = { ...kv, key, value: isKept ? copyBytes(kv.value) : emptyBytes };
+    changes.push(isKept ? { kv: own, deleted } : { kv: own, deleted, omitted: length });
     // Trim only occasionally; the list holds at most twice the limit.
     if (changes.length > 2 * limit) cut();
   });

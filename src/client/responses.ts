@@ -11,7 +11,6 @@ import type {
   WatchResponse,
 } from '../api/gen/etcdserverpb.ts';
 import type * as mvccpb from '../api/gen/mvccpb.ts';
-import { copyBytes } from '../base/bytes.ts';
 
 /** The same message, with every `Uint8Array` in it as a Buffer. */
 export type WithBuffers<T> = T extends Uint8Array
@@ -77,10 +76,3 @@ export type ClientDeleteResponse = ResponseWithHeader<DeleteRangeResponse>;
 export type ClientTxnResponse = ResponseWithHeader<TxnResponse>;
 /** etcd's `WatchResponse` message as it was received, with keys and values as Buffers. */
 export type ClientWatchResponse = ResponseWithHeader<WatchResponse>;
-
-/** Copies a key-value pair, so that it shares no bytes with a caller, and does not keep a whole response in memory. */
-export const copyKeyValue = <T extends mvccpb.KeyValue>(kv: T): T => ({
-  ...kv,
-  key: copyBytes(kv.key),
-  value: copyBytes(kv.value),
-});

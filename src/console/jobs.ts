@@ -8,7 +8,7 @@
  * An undo recomputes the plan from the history and inverts it. The history may be compacted within minutes, so a job
  * also keeps its changes in memory until a page has received its outcome.
  */
-import { bytesToLatin1 } from '../base/bytes.ts';
+import { bytesToLatin1, copyMessage } from '../base/bytes.ts';
 import type { ReversibleChange } from '../bulk/planned-change.ts';
 import type { WireRange } from './bytes.ts';
 import type { JobState, KeyBatchJobSummary } from './protocol.ts';
@@ -158,7 +158,7 @@ export class JobStore {
     for (const change of changes) {
       const key = bytesToLatin1(change.key);
       if (job.recorded === undefined || job.recorded.has(key)) continue;
-      job.recorded.set(key, change);
+      job.recorded.set(key, copyMessage(change));
       job.recordedBytes += change.before.reduce((sum, kv) => sum + (kv?.value.length ?? 0), changeOverheadBytes);
       job.recordedBytes += change.bytes;
     }

@@ -1,7 +1,7 @@
 /** A copy of a prefix in memory, always as of one revision. Unlike a `View`, it has each key's revisions and lease. */
 import type { RangeResponse, ResponseHeader } from '../api/gen/etcdserverpb.ts';
 import { Event_EventType as EventType, type KeyValue } from '../api/gen/mvccpb.ts';
-import { bytesToLatin1 } from '../base/bytes.ts';
+import { bytesToLatin1, copyMessage } from '../base/bytes.ts';
 import type { Client } from '../client/client.ts';
 import { readPages, type KeyRange } from '../client/pages.ts';
 import { RangeFollower, type RangeState } from '../client/range-follower.ts';
@@ -36,7 +36,7 @@ export class PrefixCopy {
     const request = { ...this.#range, limit: pageKeys };
     for await (const page of readPages(this.#client.connection, request, { signal, timeoutMs: this.#timeoutMs })) {
       header = page.header;
-      for (const kv of page.kvs) kvs.set(bytesToLatin1(kv.key), detach(kv));
+      for (const kv of page.kvs) kvs.set(bytesToLatin1(kv.key), copyMessage(kv));
     }
     this.#header = header;
     this.#kvs = kvs;
@@ -57,7 +57,7 @@ export class PrefixCopy {
       if ('batch' in step) {
         for (const { type, kv } of step.batch.events) {
           if (type === EventType.DELETE) this.#kvs.delete(bytesToLatin1(kv.key));
-          else this.#kvs.set(bytesToLatin1(kv.key), detach(kv));
+          else this.#kvs.set(bytesToLatin1(kv.key), copyMessage(kv));
           this.#header &&= { ...this.#header, revision: kv.modRevision };
         }
       } else if (isStale) {
@@ -68,6 +68,3 @@ export class PrefixCopy {
     }
   }
 }
-
-/** Copies the bytes, which would otherwise keep their whole message in memory. */
-const detach = (kv: KeyValue): KeyValue => ({ ...kv, key: new Uint8Array(kv.key), value: new Uint8Array(kv.value) });

@@ -77,6 +77,7 @@ export class RevisionSummarizer {
       if (compareBytes(kv.key, replaced.lowest) < 0) replaced.lowest = copyBytes(kv.key);
       if (compareBytes(kv.key, replaced.highest) > 0) replaced.highest = copyBytes(kv.key);
     }
+    if (listed.length === 2) summary.prefix = copyBytes(summary.prefix);
     if (listed.length > 1) summary.prefix = findCommonPrefix(summary.prefix, kv.key);
   }
 

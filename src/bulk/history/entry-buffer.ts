@@ -1,4 +1,5 @@
 /** Holds the entries of a history until they are printed. */
+import { copyMessage } from '../../base/bytes.ts';
 import { type HistoryEntry, RevisionSummarizer, WriteTracker } from './entries.ts';
 
 /** Without a limit, entries are taken once there are this many, or their values have this size. */
@@ -48,9 +49,8 @@ export class EntryBuffer {
   #keep(entry: HistoryEntry): void {
     const { kv } = entry;
     const { limit } = this.#selection;
-    // The bytes are views, which would keep a whole message in memory for each entry.
-    this.#entries.push({ ...entry, kv: { ...kv, key: Buffer.from(kv.key), value: Buffer.from(kv.value) } });
+    this.#entries.push({ ...entry, kv: copyMessage(kv) });
     this.#bytes += kv.value.length;
-    if (limit > 0 && this.#entries.length > 2 * limit) this.#entries = this.#entries.slice(-limit);
+    if (limit > 0 && this.#entries.length > limit + limit / 16) this.#entries = this.#entries.slice(-limit);
   }
 }

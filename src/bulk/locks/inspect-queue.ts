@@ -11,7 +11,7 @@ import {
 } from '../../api/gen/etcdserverpb.ts';
 import { KV } from '../../api/gen/methods.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import { bytesToLatin1, equalBytes, prefixEnd } from '../../base/bytes.ts';
+import { bytesToLatin1, copyMessage, equalBytes, prefixEnd } from '../../base/bytes.ts';
 import { waiterSuffixPattern } from '../../client/concurrency/wait-queue.ts';
 import type { KeyRange } from '../../client/pages.ts';
 import { compare } from '../../client/txn.ts';
@@ -87,7 +87,11 @@ export async function inspectQueue(
   const handover = holdsAlone
     ? await findHandover(optional, name, first, older.revision).catch(ignoreUnreadable)
     : undefined;
-  return { name, queue: [...own, ...queue], foreign: foreign.slice(0, foreignKeysMax), handover };
+  return {
+    name,
+    queue: [...copyMessage(own), ...queue],
+    ...copyMessage({ foreign: foreign.slice(0, foreignKeysMax), handover }),
+  };
 }
 
 function ignoreUnreadable(error: unknown): undefined {

@@ -28,13 +28,20 @@ import { KV, type MethodDef } from '../../api/gen/methods.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
 import { RpcError } from '../../api/status.ts';
-import { copyBytes, emptyBytes, isUnboundedRangeEnd, bytesToLatin1, utf8Bytes, utf8Text } from '../../base/bytes.ts';
+import {
+  bytesToLatin1,
+  copyBytes,
+  copyMessage,
+  emptyBytes,
+  isUnboundedRangeEnd,
+  utf8Bytes,
+  utf8Text,
+} from '../../base/bytes.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import { toBytes, type Bytes } from '../arguments.ts';
 import { onHang } from '../failover/balancer.ts';
 import { checkClient, Client } from '../client.ts';
 import { Session } from '../concurrency/session.ts';
-import { copyKeyValue } from '../responses.ts';
 import { EtcdError } from '../errors.ts';
 import { type CallLayer, PassThroughLayer } from './layer.ts';
 import { retryDuringOutage, sendRepeatable } from '../failover/outage.ts';
@@ -189,7 +196,7 @@ export class LeasingLayer extends PassThroughLayer {
     if (header !== undefined) cachedHeaders.add(header);
     const count = kv === undefined ? 0 : 1;
     if (kv === undefined || r.countOnly === true) return { header, kvs: [], more: false, count };
-    const copy = r.keysOnly === true ? { ...kv, key: copyBytes(kv.key), value: emptyBytes } : copyKeyValue(kv);
+    const copy = r.keysOnly === true ? { ...kv, key: copyBytes(kv.key), value: emptyBytes } : copyMessage(kv);
     return { header, kvs: [copy], more: false, count };
   }
 
@@ -258,7 +265,7 @@ export class LeasingLayer extends PassThroughLayer {
     const revision = responseRevision(txn);
     const holder = txn.responses[1]?.responseRange?.kvs[0];
     const current = this.#owned.get(taking.id);
-    const kv = found.kvs[0] === undefined ? undefined : copyKeyValue(found.kvs[0]);
+    const kv = found.kvs[0] === undefined ? undefined : copyMessage(found.kvs[0]);
     const isUsable = !taking.spoiled && !session.lost.aborted && !this.#released && (kv?.lease ?? 0n) === 0n;
     if (txn.succeeded) {
       if (current !== undefined) this.#lose(taking.id, current);

@@ -16,7 +16,7 @@ import {
 } from '../../api/gen/etcdserverpb.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import * as rpc from '../../api/gen/methods.ts';
-import { bytesToLatin1, compareBytes, prefixEnd } from '../../base/bytes.ts';
+import { bytesToLatin1, compareBytes, copyBytes, prefixEnd } from '../../base/bytes.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import { checkTtl, type Bytes } from '../arguments.ts';
 import { checkClient, type Client } from '../client.ts';
@@ -227,7 +227,7 @@ async function* deliver(
   let isDue = await checkDue(kvs[0]);
   for (const [i, kv] of kvs.entries()) {
     if (signal.aborted) return;
-    if (isDue) yield new Message(kv.value, kv.modRevision);
+    if (isDue) yield new Message(copyBytes(kv.value), kv.modRevision);
     const next = kvs[i + 1];
     const move = (): Promise<void> =>
       next?.modRevision === kv.modRevision

@@ -3,6 +3,7 @@
  * asynchronous and modifies nothing, then `apply` runs synchronously, so readers never see part of a revision.
  */
 import { isUtf8 } from 'node:buffer';
+import { copyBytes } from '../../base/bytes.ts';
 import { InvalidValueError, isPromise, type ParseValue } from './parse.ts';
 
 /** The change of one key in a view. */
@@ -63,7 +64,8 @@ export class ViewContents<T> {
       error: new InvalidValueError(key, cause),
     });
     try {
-      const value = this.#parse(bytes.toString(), key, bytes);
+      // The parsed value may keep the bytes.
+      const value = this.#parse(bytes.toString(), key, copyBytes(bytes) as Buffer);
       return isPromise(value) ? value.then(valid, invalid) : valid(value);
     } catch (cause) {
       return invalid(cause);

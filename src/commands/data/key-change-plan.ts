@@ -4,6 +4,7 @@
  */
 import { closeSync, readSync, writeSync } from 'node:fs';
 import { deserialize, serialize } from 'node:v8';
+import { copyMessage } from '../../base/bytes.ts';
 import { TxnChangeBatcher } from '../../bulk/change-batcher.ts';
 import type { PlannedChange } from '../../bulk/planned-change.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
@@ -47,7 +48,7 @@ export class KeyChangePlan {
 
   #append(change: PlannedChange): void {
     const full = this.#batches.add(change);
-    if (full !== undefined && this.#heldBytes <= inMemoryBytesMax) this.#held.push(full);
+    if (full !== undefined && this.#heldBytes <= inMemoryBytesMax) this.#held.push(copyMessage(full));
     else if (full !== undefined) this.#write(serialize(full));
     this.#heldBytes += change.bytes + changeBytes;
   }

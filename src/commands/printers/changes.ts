@@ -1,5 +1,6 @@
 /** Prints the changes that `history` and `diff` find, in the formats that all commands share. */
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
+import { copyMessage } from '../../base/bytes.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { type TableCell, defaultColumns, createValueCellFormatter } from './columns.ts';
 import { type JsonStyle, jsonStyleFromOptions } from './json.ts';
@@ -48,7 +49,8 @@ export function createChangeSink(printer: Printer, titles: readonly string[]): C
   };
   return {
     add(change) {
-      for (const { cells, kv } of change.rows) rows.push([...cells, ...columns.map(({ cell }) => cell(kv, shown))]);
+      for (const { cells, kv } of change.rows)
+        rows.push([...cells, ...columns.map(({ cell }) => copyMessage(cell(kv, shown)))]);
       if (rows.length >= rowsAtOnce) flush();
     },
     end: flush,

@@ -1,6 +1,7 @@
 /** Collects the source's transactions while the mirror writes earlier ones, so that a round trip carries many. */
 import type { ResponseHeader } from '../../api/gen/etcdserverpb.ts';
 import { Event_EventType as EventType } from '../../api/gen/mvccpb.ts';
+import { copyMessage } from '../../base/bytes.ts';
 import { Queue } from '../../base/queue.ts';
 import { quote } from '../../base/text/quote.ts';
 import { RangeFollower, type RangeState } from '../../client/range-follower.ts';
@@ -94,7 +95,7 @@ export class ChangeFeed {
         value: type === EventType.DELETE || isLeased ? undefined : kv.value,
         isNew: kv.version === 1,
       };
-      txn.changes.push(change);
+      txn.changes.push(copyMessage(change));
       txn.bytes += changeBytes(change);
       this.#bytes += changeBytes(change);
     }

@@ -3,6 +3,7 @@
  * the source. Whenever continuity is in doubt on either side, a new round begins.
  */
 import type { ResponseHeader } from '../../api/gen/etcdserverpb.ts';
+import { copyMessage } from '../../base/bytes.ts';
 import type { Clock } from '../../base/clock.ts';
 import { sleep } from '../../base/sleep.ts';
 import { reportRetry } from '../../client/diagnostics.ts';
@@ -308,8 +309,7 @@ async function writeDifferences(
   for await (const pair of pairs) {
     const { key, original, isEqual } = pair;
     if (isEqual) continue;
-    // A view would keep its whole page in memory.
-    const change = { key, value: original && Buffer.from(original.value) };
+    const change = copyMessage({ key, value: original?.value });
     if (bytes + changeBytes(change) > batchBytesMax) {
       undone.announce();
       await writer.write([batch.splice(0)], { isPartial: true });

@@ -1,7 +1,7 @@
 /** Finds the positions of topic subscribers among a cluster's keys; `client/recipes/topic-position.ts` describes them. */
 import { markOptional } from '../../api/optional-call.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
-import { bytesToLatin1, utf8Text } from '../../base/bytes.ts';
+import { bytesToLatin1, copyMessage, utf8Text } from '../../base/bytes.ts';
 import { quote } from '../../base/text/quote.ts';
 import { BatchedKeyReader, findEtcdErrorName } from '../../bulk/txn-splitter.ts';
 import { readPages } from '../../client/pages.ts';
@@ -35,16 +35,17 @@ export async function findPositions(
     call: (method, request) => client.call(method, request, call),
     commandTimeoutMs: call.timeoutMs ?? 0,
   });
-  const positions = new Set<KeyValue>();
+  const positions = new Map<string, KeyValue>();
   for await (const { kvs } of readPages(client, { ...rangeOfPrefix(prefix), keysOnly: true }, call, pageLimits)) {
     const candidates = kvs
       .filter(({ modRevision }) => isWanted(modRevision))
       .flatMap((position) => listSubscriptionKeys(position.key).map((key) => ({ position, key })));
     const subscriptions = await reader.find(candidates.map(({ key }) => key));
     for (const [i, { position }] of candidates.entries())
-      if (parseSubscription(subscriptions[i]) !== undefined) positions.add(position);
+      if (parseSubscription(subscriptions[i]) !== undefined)
+        positions.set(bytesToLatin1(position.key), copyMessage(position));
   }
-  return [...positions];
+  return [...positions.values()];
 }
 
 /**

@@ -169,7 +169,13 @@ class KvProxy {
       const [{ requestRange }, pending, response] = [op, reads.get(op), answer.responses[i]?.responseRange];
       if (requestRange === undefined || pending === undefined || response === undefined) continue;
       const id = toCacheKey(requestRange);
-      this.#cache.add(pending, id, requestRange.revision, RangeResponse.encode(response), responseRevision(answer));
+      this.#cache.add(
+        pending,
+        id,
+        requestRange.revision,
+        copyBytes(RangeResponse.encode(response)),
+        responseRevision(answer),
+      );
     }
   }
 }

@@ -10,6 +10,7 @@ import type { Watcher } from '../../../src/client/watcher.ts';
 import { channelClosedStatus } from '../../../src/wire/client/channel-options.ts';
 import { ScriptedLayer } from './scripted-layer.ts';
 import { withReason } from '../../support/error-reason.ts';
+import { countHeldBytes } from '../../support/held-bytes.ts';
 
 let script: ScriptedLayer<WatchRequest, WatchResponse>;
 let client: WatchClient;
@@ -674,7 +675,8 @@ it('WatchClient.close ends its watches, opens no further stream and leaves no ti
 });
 
 describe('a watch with a slow consumer', () => {
-  const mebibytes = (n: number): Uint8Array => ({ length: n * 2 ** 20 }) as Uint8Array;
+  const mebibytes = (n: number): Uint8Array =>
+    ({ length: n * 2 ** 20, buffer: { byteLength: n * 2 ** 20 } }) as Uint8Array;
   const none = mebibytes(0);
   /** Sends events whose values report a large length without allocating the memory. */
   const heavy = (
@@ -734,4 +736,18 @@ describe('a watch with a slow consumer', () => {
     told(4, 60, 'for other');
     expect(other.got).toEqual(['for other']);
   });
+});
+
+it('a batch that waits for its consumer does not hold the other traffic that arrived with it', async () => {
+  const watcher = client.watch({ key: Buffer.from('k'), startRevision: 1 });
+  await settled();
+  created(1);
+  const message = WatchResponse.encode({
+    events: [{ kv: { key: Buffer.from('k'), value: Buffer.from('on'), modRevision: 2 } }],
+  });
+  const chunk = Buffer.concat([message, Buffer.alloc(60_000)]);
+  script.last.answer(WatchResponse.decode(chunk.subarray(0, message.length)));
+  const { value: batch } = await watcher[Symbol.asyncIterator]().next();
+  expect(String(batch.raw.events[0].kv.value)).toBe('on');
+  expect(countHeldBytes(batch)).toBe(3);
 });
