@@ -1,7 +1,7 @@
 // `npm run bench [-- NAME …] [--quick] [--rounds N] [--json FILE] [--keys N] [--seconds N] [--kind etcd,tsetcd] [--dir DIR]`
 // Runs the workloads of workloads.mjs against the reference etcd and tsetcd (and ZooKeeper, for `peers`), in alternating
 // rounds, with the same load generators and disk. Prints the median and range of each metric and of its ratio to etcd.
-// The rows that BENCHMARKS.md publishes follow as Markdown; publish.mjs puts them there.
+// The rows that BENCHMARKS.md publishes follow as Markdown; results/publish.mjs puts them there.
 // `--jobs N` sets how many rounds of an outage run at a time.
 // Each `--baseline [NAME=]PROGRAM` adds the members of another build's `bin/tsetcd` or executable, and the ratio to them.
 // `--loads NAME,…` selects among the loads of `secure`, or the jobs of `breadth` by a part of their name.
@@ -12,7 +12,7 @@ import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { bin, Cluster } from './members.mjs';
 import { median } from './loads.mjs';
-import { formatTables } from './tables.mjs';
+import { formatTables } from './results/tables.mjs';
 import { workloadsFor } from './workloads.mjs';
 import { jars, ZooKeeperMember } from './zookeeper.mjs';
 

@@ -1,7 +1,7 @@
 // Defines the faults that `npm run bench -- outages` injects. Member 0 is the leader when a fault begins.
 // Select faults by name or prefix: `npm run bench -- outages-hung outages-regions`.
 import { sleep } from '../../support/wait.mjs';
-import { outageRoundsMin } from '../tables.mjs';
+import { outageRoundsMin } from '../results/tables.mjs';
 import { runIsolated } from './faulty-cluster.mjs';
 import { writeLargeValues } from './loads.mjs';
 

@@ -1,9 +1,10 @@
-// `node test/bench/publish.mjs FILE…` replaces the tables of BENCHMARKS.md with the results that `npm run bench -- --json
-// FILE` has saved. For a workload in several files, the last one counts. A table that lacks a row stays as it is.
+// `node test/bench/results/publish.mjs FILE…` replaces the tables of BENCHMARKS.md with the results that
+// `npm run bench -- --json FILE` has saved. For a workload in several files, the last one counts. A table that lacks a
+// row stays as it is.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { formatTables } from './tables.mjs';
 
-const page = new URL('../../BENCHMARKS.md', import.meta.url);
+const page = new URL('../../../BENCHMARKS.md', import.meta.url);
 const results = Object.assign({}, ...process.argv.slice(2).map((file) => JSON.parse(readFileSync(file, 'utf8'))));
 const paragraphs = readFileSync(page, 'utf8').split('\n\n');
 for (const { lines, missing } of formatTables(results)) {
