@@ -100,6 +100,7 @@ it('a stream continues if each of several permissions returns within 5 s', () =>
   revoke('b');
   finishChecks();
   clock.advance(4000);
+  finishChecks();
   grant('b');
   finishChecks();
   clock.advance(10_000);
