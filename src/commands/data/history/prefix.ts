@@ -17,7 +17,7 @@ import { createEntryPrinter, type EntryPrinter } from './prefix-printer.ts';
 import { findHistoryStart, isSince, parseSince } from './start.ts';
 
 /** With `--limit`, this many of the newest revisions are read first, then `windowGrowth` times more, and so on. */
-const windowRevisionsMin = 2000;
+const windowRevisionsMin = 250;
 const windowGrowth = 8;
 /** A member sends nothing while it searches millions of other changes. Applies without `--command-timeout`, ms. */
 const searchMs = 60_000;
