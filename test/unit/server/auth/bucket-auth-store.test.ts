@@ -425,3 +425,19 @@ it('cached permissions are invalidated by an auth change or a received snapshot'
   store.restore();
   expect(may()).toBe(errors.permissionDenied);
 });
+
+it('a user whose stored record names a missing role gets its permissions once the role is added', () => {
+  const backend = new ModelBackend();
+  withUsers(makeStore({ backend }));
+  const user = User.decode(backend.get('authUsers', bytes('u'))!);
+  backend.put('authUsers', bytes('u'), User.encode({ ...user, roles: ['late', 'r'] }));
+  const store = makeStore({ backend });
+  const check = () => store.checkRange({ username: 'u', revision: store.revision }, bytes('z'), emptyBytes, false);
+  expect(check()).toBe(errors.permissionDenied);
+  apply(store, { authRoleAdd: { name: 'late' }, header: { username: 'root', authRevision: store.revision } });
+  apply(store, {
+    authRoleGrantPermission: { name: 'late', perm: { key: bytes('z') } },
+    header: { username: 'root', authRevision: store.revision },
+  });
+  expect(check()).toBeUndefined();
+});
