@@ -22,13 +22,14 @@ export function isListedOrigin(origin: string, cors: readonly string[]): boolean
 
 /** Whether a browser sent the request for a page that is neither this member's nor allowed by `--cors`. */
 export function isFromForeignPage(request: HttpRequest, rules: OriginRules): boolean {
-  const { headers, host, path, secure } = request;
+  const { headers, host, method, path, secure } = request;
   const { cors } = rules;
   if (allowsAnyOrigin(request, cors)) return false;
   // PowerShell calls itself Mozilla too.
   const isBrowser = /^Mozilla\/(?!.*PowerShell)/.test(headers.get('user-agent') ?? '');
   const own = `${secure ? 'https' : 'http'}://${host}`;
-  const origin = headers.get('origin') ?? (isBrowser && !publicPathPattern.test(path) ? own : undefined);
+  const mayLackOrigin = isBrowser && (method === 'GET' || method === 'HEAD') && !publicPathPattern.test(path);
+  const origin = headers.get('origin') ?? (mayLackOrigin ? own : undefined);
   if (origin === undefined || isListedOrigin(origin, cors)) return false;
   // A browser sends no `Origin` with a GET for the page's own origin. A proxy may have ended TLS, and replaced `Host`.
   const pages = headers.has('origin') ? [] : [`https://${host}`, URL.parse(headers.get('referer') ?? '')?.origin];

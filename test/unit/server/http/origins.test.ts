@@ -9,7 +9,7 @@ const ui = ['https://ui.example'];
 const sameOrigin = { 'sec-fetch-site': 'same-origin' };
 const socket = { ...rebound, headers: { upgrade: 'websocket', origin: 'http://news.example:2379' } };
 
-it.each<[string, boolean, Partial<OriginRules> & { host?: string; path?: string; headers?: object }]>([
+it.each<[string, boolean, Partial<OriginRules> & { host?: string; method?: string; path?: string; headers?: object }]>([
   ['a program', false, { host: 'etcd.example:2379' }],
   ['a page of another site', true, { headers: page('http://news.example') }],
   ['a page on another port', true, { headers: page('http://127.0.0.1:8080') }],
@@ -59,12 +59,19 @@ it.each<[string, boolean, Partial<OriginRules> & { host?: string; path?: string;
     false,
     { ...rebound, headers: { 'user-agent': 'Mozilla/5.0 (Windows NT) PowerShell/7.4' }, path: '/kv/a' },
   ],
+  ['the POST of a program that calls itself Mozilla', false, { ...rebound, method: 'POST', headers: browser }],
   ["a library's WebSocket", false, socket],
   ["a rebound page's WebSocket", true, { ...socket, headers: { ...socket.headers, ...browser } }],
 ])(
   'isFromForeignPage of %s is %s',
-  (_, expected, { host = '127.0.0.1:2379', path = '/v3/kv/range', headers = {}, ...rules }) => {
-    const request = { host, path, secure: false, headers: new Map(Object.entries(headers)) } as unknown as HttpRequest;
+  (_, expected, { host = '127.0.0.1:2379', path = '/v3/kv/range', method = 'GET', headers = {}, ...rules }) => {
+    const request = {
+      host,
+      method,
+      path,
+      secure: false,
+      headers: new Map(Object.entries(headers)),
+    } as unknown as HttpRequest;
     expect(isFromForeignPage(request, { cors: [], hostWhitelist: ['*'], ...rules })).toBe(expected);
   },
 );
