@@ -47,12 +47,13 @@ const formatName = (name: string): string => quoteIfUnprintable(Buffer.from(name
 
 /** Nothing is advised that would undo a user's deletion, or the isolation between users. */
 function adviseGrant(denial: DeniedCall, all: readonly DeniedCall[]): AdvisedGrant | undefined {
-  const { user, userExists, nameTruncated, otherUsers, otherUserCount } = denial;
-  const role = denial.role || denial.newRole;
+  const { user, userExists, nameTruncated, otherUsers, roleUserCount } = denial;
+  // A role is advised only if the member has said who else has it.
+  const role = roleUserCount > 0 ? denial.role : denial.newRole;
   const range = widenToArguments(denial);
   if (range === undefined || !userExists || nameTruncated || role === '' || `${user}${role}`.includes('\0'))
     return undefined;
-  const unnamed = otherUserCount - otherUsers.length;
+  const unnamed = roleUserCount - 1 - otherUsers.length;
   return {
     user,
     role,

@@ -379,7 +379,7 @@ export interface DeniedCall {
   userExists: boolean;
   nameTruncated: boolean;
   otherUsers: string[];
-  otherUserCount: number;
+  roleUserCount: number;
   newRole: string;
 }
 export const DeniedCall: ProtoCodec<DeniedCall> = /* @__PURE__ */ createProtoCodec<DeniedCall>({
@@ -399,7 +399,7 @@ export const DeniedCall: ProtoCodec<DeniedCall> = /* @__PURE__ */ createProtoCod
       userExists: false,
       nameTruncated: false,
       otherUsers: [],
-      otherUserCount: 0,
+      roleUserCount: 0,
       newRole: '',
     };
   },
@@ -457,9 +457,9 @@ export const DeniedCall: ProtoCodec<DeniedCall> = /* @__PURE__ */ createProtoCod
         w.varint32(106);
         w.string(e);
       }
-    if (m.otherUserCount !== undefined && m.otherUserCount !== 0) {
+    if (m.roleUserCount !== undefined && m.roleUserCount !== 0) {
       w.varint32(112);
-      w.int64(m.otherUserCount);
+      w.int64(m.roleUserCount);
     }
     if (m.newRole !== undefined && m.newRole.length !== 0) {
       w.varint32(122);
@@ -512,7 +512,7 @@ export const DeniedCall: ProtoCodec<DeniedCall> = /* @__PURE__ */ createProtoCod
           m.otherUsers.push(r.string());
           break;
         case 112:
-          m.otherUserCount = r.int64();
+          m.roleUserCount = r.int64();
           break;
         case 122:
           m.newRole = r.string();

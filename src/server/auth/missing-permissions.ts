@@ -1,5 +1,6 @@
 /** Finds the keys for which a denied call lacks a permission, by checking it again with the same rules. */
-import type { MethodDef } from '../../api/gen/methods.ts';
+import type { PutRequest } from '../../api/gen/etcdserverpb.ts';
+import { KV, type MethodDef } from '../../api/gen/methods.ts';
 import type { AuthInfo } from '../../api/proposal.ts';
 import type { Status } from '../../api/status.ts';
 import { bytesToLatin1, emptyBytes, prefixEnd } from '../../base/bytes.ts';
@@ -44,6 +45,8 @@ export function findMissingPermissions(
     hasRole: () => false,
   };
   authorizeRpc({ auth: recorder }, method, info, request);
+  // Every lock's key is put with a lease.
+  if (method.path === KV.put.path && (request as PutRequest).lease === 0n) return missing;
   return missing.map((one) => widenToQueue(one, (id) => leases.has(id) || lessor.has(id)));
 }
 

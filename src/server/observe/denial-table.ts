@@ -74,7 +74,7 @@ export class DenialTable {
         role: users.length > 0 ? truncateName(name) : '',
         newRole: users.length > 0 ? '' : truncateName(name),
         otherUsers: others.slice(0, otherUsersMax).map(truncateName),
-        otherUserCount: Math.max(0, users.length - 1),
+        roleUserCount: users.length,
         userExists: roles.has(row.user),
         nameTruncated: Math.max(row.user.length, name.length) > nameCharsMax,
       };

@@ -3,6 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, it, onTestFinished } from 'vitest';
 import { summarizeDenials } from '../../../../src/api/denials.ts';
+import { Auth } from '../../../../src/api/gen/methods.ts';
 import { Usage } from '../../../../src/api/gen/tsetcdpb.ts';
 import { connect, RWMutex, Session, Topic } from '../../../../src/client/index.ts';
 import { CliFixture } from '../../../support/command-line.ts';
@@ -98,6 +99,20 @@ it('apply causes no denial for a user who has the keys of a list, but not their 
   expect(await denialsOf(user)).toEqual([]);
 });
 
+it('a long list of locks causes no denial for a user who has their keys, but not their prefixes', async () => {
+  const root = open('root');
+  const { ID: lease } = await root.grantLease(600);
+  await root.call(Auth.roleAdd, { name: 'keys' });
+  for (let i = 0; i <= 100; i++) {
+    const key = Buffer.from(`many/${i}/${lease.toString(16)}`);
+    await root.put(key, '', { lease });
+    await root.call(Auth.roleGrantPermission, { name: 'keys', perm: { key } });
+  }
+  const user = await addUser('keys');
+  expect(await start('locks', user).done).toMatchObject({ code: 0, stdout: expect.stringContaining('many/100') });
+  expect(await denialsOf(user)).toEqual([]);
+});
+
 it("a mirror causes no denial for a source's user who has only the prefix", async () => {
   const standby = await CliFixture.open();
   const user = await addUser();
@@ -132,6 +147,7 @@ it.each([
   ['lock billing/job -- true', { grant: { range: 'the prefix "billing/job/"' } }],
   ['lock billing/job --limit 2 -- true', { grant: { range: 'the prefix "billing/job/"' } }],
   ['elect billing/vote me', { grant: { range: 'the prefix "billing/vote/"' } }],
+  ['put audit/write/1799425345460555459 v', { grant: { range: 'the key "audit/write/1799425345460555459"' } }],
   ['get --prefix ', { needs: 'read access to all keys', commands: [] }],
   ['user list', { needs: 'the root role', commands: [] }],
 ])('`%s` is listed, with advice that fits what the user named', async (line, expected) => {
