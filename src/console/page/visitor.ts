@@ -147,9 +147,9 @@ const initialState: VisitorState = {
   losses: 0,
 };
 
-/** Whether this user may see what the page has kept. An administrator may see whatever an anonymous visitor saw. */
+/** Whether this user may see what the page has kept. Turning authentication on or off keeps it for an administrator. */
 const mayTakeOverPage = ({ user, admin }: CurrentUserInfo, owner: string | undefined): boolean =>
-  owner === undefined || owner === user || (owner === '' && admin);
+  owner === undefined || owner === user || ((owner === '' || user === '') && admin);
 
 const hasLostAccess = (before: CurrentUserInfo, now: CurrentUserInfo): boolean =>
   (before.admin && !now.admin) || !containsRanges(now.roots, before.roots);

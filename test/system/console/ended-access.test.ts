@@ -1,9 +1,10 @@
 // Tests in a real browser that the page forgets what it showed when a session or a permission ends.
 import type { Page } from 'playwright-core';
-import { describe, expect, it } from 'vitest';
-import { rpc } from '../../../src/client/index.ts';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { connect, rpc } from '../../../src/client/index.ts';
+import { freePorts, startSingleMember } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
-import { browserPath, openPage, row, startUi } from './browser.ts';
+import { browserPath, openBrowser, openPage, row, startUi } from './browser.ts';
 import { kinds } from './fixture.ts';
 import { logIn, password, readPage, useTenants } from './tenants.ts';
 
@@ -115,3 +116,27 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     await page.context().close();
   });
 });
+
+it.skipIf(browserPath === undefined)(
+  "a member's console keeps root's unsaved text when authentication is turned off",
+  async () => {
+    const url = `http://127.0.0.1:${(await freePorts(1))[0]}`;
+    const member = await startSingleMember({ args: ['--console-listen-urls', url, '--bcrypt-cost=4'] });
+    const root = connect({ endpoints: [member.endpoint], username: 'root', password });
+    const browser = await openBrowser();
+    onTestFinished(async () => (root.close(), await browser.close()));
+    await root.put('draft', 'stored');
+    await root.call(rpc.Auth.userAdd, { name: 'root', password });
+    await root.call(rpc.Auth.userGrantRole, { user: 'root', role: 'root' });
+    await root.call(rpc.Auth.authEnable, {});
+    const { page } = await openPage(browser, `${url}/#keys/draft`);
+    await logIn(page, 'root');
+    await page.getByRole('button', { name: 'Edit', exact: true }).click();
+    await page.getByLabel('Value', { exact: true }).fill('unsaved');
+    await root.call(rpc.Auth.authDisable, {});
+    await page.locator('header').getByText('root', { exact: true }).waitFor({ state: 'detached' });
+    await page.getByRole('button', { name: 'Review' }).click();
+    await page.getByRole('button', { name: 'Save' }).click();
+    await expect.poll(() => root.getText('draft')).toBe('unsaved');
+  },
+);
