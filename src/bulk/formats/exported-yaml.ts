@@ -14,8 +14,8 @@ import { DocumentMap, isDocumentList, type DocumentTree } from './document-tree.
 
 /** Characters parsed at a time, unless a single key-value pair is longer. */
 const partChars = 256 * 1024;
-/** Lines of the header: `export`, `prefix`, `revision` and `keys`. */
-const headLinesMax = 4;
+/** Lines of the header: `export`, `prefix`, `revision`, `keys`, and comments. */
+const headLinesMax = 100;
 const dash = /^ {2}- /;
 
 /**
@@ -34,7 +34,7 @@ export async function readYamlExport(fd: number, name: string): Promise<KeyValue
     head.push(text.trimEnd());
     headLines = number;
     if (head.length > headLinesMax || text.length > partChars) return undefined;
-    if (!/^(export|prefix|prefix_base64|revision): ?|^keys:$/.test(text.trimEnd())) return undefined;
+    if (!/^(export|prefix|prefix_base64|revision): ?|^keys:$|^#|^$/.test(text.trimEnd())) return undefined;
   }
   if (first === undefined || !dash.test(first)) return undefined;
   const { parseYamlTrees } = await import('./yaml-tree.ts');

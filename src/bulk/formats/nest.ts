@@ -71,7 +71,7 @@ export class NestedDocument {
     if (Buffer.byteLength(text) > bytesMax)
       throw noNestedFormError(`a ${format} file may have at most ${bytesMax} bytes`);
     if (format === 'yaml' && (this.#bytes > flattenedYamlBytesMax || hasTooManyYamlTokens(text)))
-      throw noNestedFormError('there are too many keys for a YAML file, so pass --format json');
+      throw noNestedFormError('the keys are too many or too large for a YAML file, so pass --format json');
     return text;
   }
 
