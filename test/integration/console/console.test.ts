@@ -154,7 +154,7 @@ it('a logout in the browser that tsetcd opened also ends the printed URL and its
   expect((await request(consoleClient.served, JSON.parse(ticket.text).path)).status).toBe(502);
 });
 
-it('a save that reaches no member says that nothing was changed', async () => {
+it('saving a key while no member is reachable reports that nothing was changed', async () => {
   const failure = new RpcError({ code: Code.Unavailable, message: 'connect ECONNREFUSED' }, { unsent: true });
   const client = { call: () => Promise.reject(failure) } as unknown as Client;
   const authorization = `Bearer ${consoleClient.served.invite({ ...consoleClient.access, client })}`;

@@ -53,7 +53,7 @@ describe.skipIf(browserPath === undefined)('the console', () => {
     expect(await dialog.innerText()).not.toContain('No difference');
   });
 
-  it('copies a leased key only on request, to a new lease, and offers an undo', async () => {
+  it('Copy includes a leased key only with the checkbox, gives it a new lease, and offers Undo', async () => {
     const lease = await grant();
     await at.client.put('owned', 'v', { lease });
     await go('#keys/owned');

@@ -71,7 +71,7 @@ it('a paginated range restarts when its revision is compacted before the first o
   expect(revision).toBe(before + 1);
 });
 
-it('a scan reads a small range whole, but not one whose first keys hide its size', async () => {
+it('a scan reads a small range at once, but a large one in parts even if its first keys are small', async () => {
   expect(await read({ isScan: true })).toMatchObject({ names: (await read({})).names, parts: 2 });
   const large = Array.from({ length: 40 }, (_, i) => `k/large${i}`);
   for (const key of large) await member.client.put(key, Buffer.alloc(200_000));

@@ -69,7 +69,7 @@ it('a stream with many watches keeps receiving while its role loses other ranges
   }
 });
 
-it('a watch receives nothing from the moment of a revocation, even if a running check has passed it', () => {
+it('a watch gets no event after its permission is revoked, even while an earlier access check is still running', () => {
   grant('other');
   revoke('other');
   clock.turn();
