@@ -6,8 +6,11 @@ import { Session } from '../concurrency/session.ts';
 import { reportRetry } from '../diagnostics.ts';
 
 const ttlSecondsDefault = 10;
-/** Timeout for revoking a session's lease, ms. If revoking fails, the lease is left to expire. */
-const closeMs = 1000;
+/**
+ * Timeout for revoking a session's lease, ms. It allows for a new login, which a member may delay by a second. If
+ * revoking fails, the lease is left to expire.
+ */
+const closeMs = 3000;
 
 /** Options of functions that run until they are stopped. */
 export interface SessionLoopOptions {

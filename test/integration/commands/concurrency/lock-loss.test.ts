@@ -2,12 +2,14 @@
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeAll, expect, it, vi } from 'vitest';
-import { Lease } from '../../../../src/api/gen/methods.ts';
+import { afterEach, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
+import { Auth, Lease } from '../../../../src/api/gen/methods.ts';
+import { connect } from '../../../../src/client/index.ts';
 import { Txn } from '../../../../src/client/txn.ts';
 import { Session } from '../../../../src/client/concurrency/session.ts';
 import { CliFixture } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/scratch.ts';
+import { delayLogins } from '../../../support/slow-login.ts';
 import { until } from '../../../support/wait.mjs';
 import { exitsWith, parseFailure, jsonErrors } from '../../../support/error-reason.ts';
 
@@ -132,4 +134,24 @@ it('`etcdctl lock` lets its command run on after the lock is lost', async () => 
 
 it.each(['--timeout=30s', '--try', '--limit=2'])('`lock` refuses its own flag %s after the command', async (flag) => {
   expect(await cli.failure(['lock', 'l', 'true', flag])).toEqual(exitsWith(128, 'ambiguousFlag', 'put --'));
+});
+
+it('`lock` releases the lock after its command although it needs a slow login first', async () => {
+  const secured = await CliFixture.open({ 'bcrypt-cost': 4 });
+  const root = { name: 'root', password: 'secret' };
+  await secured.member.client.call(Auth.userAdd, root);
+  await secured.member.client.call(Auth.userGrantRole, { user: 'root', role: 'root' });
+  await secured.member.client.call(Auth.authEnable, {});
+  const admin = connect({ endpoints: secured.member.endpoints, username: root.name, password: root.password });
+  onTestFinished(() => admin.close());
+  const flag = join(dir, 'password-changed');
+  const job = `echo started; until [ -e '${flag}' ]; do sleep 0.02; done`;
+  const held = secured.start(['--user=root:secret', 'lock', 'slow', '--ttl=600', '--', 'sh', '-c', job]);
+  await until('the lock', async () => (await admin.list('slow/')).length === 1);
+  await held.waitForOutput('started');
+  delayLogins();
+  await admin.call(Auth.userChangePassword, root);
+  writeFileSync(flag, '');
+  expect(await held.done).toMatchObject({ code: 0, stderr: '' });
+  expect(await admin.list('slow/')).toEqual([]);
 });
