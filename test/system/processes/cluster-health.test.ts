@@ -5,7 +5,6 @@ import { clusterHealth, rpc } from '../../../src/client/index.ts';
 import { type ClusterOptions, type ServerKind, ProcessCluster } from '../../support/cluster.ts';
 import { unreachableEndpoint } from '../../support/unreachable-endpoint.ts';
 import { referenceProgram } from '../../support/member.ts';
-import { until } from '../../support/wait.mjs';
 
 const started: ProcessCluster[] = [];
 afterEach(async () => {
@@ -19,13 +18,14 @@ async function cluster(options: ClusterOptions): Promise<ProcessCluster> {
 const three = (kind: ServerKind): { kinds: ServerKind[] } => ({ kinds: [kind, kind, kind] });
 
 interface Seen {
-  readonly spare: number;
+  readonly faultTolerance: number;
   readonly members: readonly string[];
 }
 async function seen(endpoints: readonly string[], more: object = {}): Promise<Seen> {
-  const { members, faultTolerance: spare } = await clusterHealth({ endpoints, ...more });
-  return { spare, members: members.map((m) => `${m.name} ${m.presence}`).sort() };
+  const { members, faultTolerance } = await clusterHealth({ endpoints, ...more });
+  return { faultTolerance, members: members.map((m) => `${m.name} ${m.presence}`).sort() };
 }
+const allServe = { faultTolerance: 1, members: ['m0 serves', 'm1 serves', 'm2 serves'] };
 
 const kinds = (['tsetcd', 'etcd'] as const).filter(
   (kind) => kind === 'tsetcd' || referenceProgram('etcd') !== undefined,
@@ -35,30 +35,29 @@ describe.each(kinds)('clusterHealth with three %s members', { timeout: 120_000 }
   it('distinguishes a stopped member from a partitioned one', async () => {
     const c = await cluster({ ...three(kind), network: true });
     const { endpoint } = c.member(0);
-    await until('all to serve', async () => (await seen([endpoint])).spare === 1);
-    expect(await seen([endpoint])).toEqual({ spare: 1, members: ['m0 serves', 'm1 serves', 'm2 serves'] });
+    await expect.poll(() => seen([endpoint])).toEqual(allServe);
     for (const other of ['m0', 'm1']) {
       c.net?.cut('m2', other);
       c.net?.cut(other, 'm2');
     }
-    // Retry: if m2 was the leader, m0 and m1 need a moment to elect a new one.
-    await until(
-      'm2 alone to miss a leader',
-      async () => (await seen([endpoint])).members.join() === 'm0 serves,m1 serves,m2 cut-off',
-    );
-    expect((await seen([endpoint])).spare).toBe(0);
+    // Take both facts from one check: if m2 was the leader, the election of a new one may begin just after it.
+    await expect
+      .poll(() => seen([endpoint]))
+      .toEqual({ faultTolerance: 0, members: ['m0 serves', 'm1 serves', 'm2 cut-off'] });
     c.net?.heal();
-    await until('all to serve again', async () => (await seen([endpoint])).spare === 1);
+    await expect.poll(() => seen([endpoint])).toEqual(allServe);
   });
 
   it('counts members with unreachable client URLs as up until they are stopped', async () => {
     const c = await cluster({ ...three(kind), args: ['--advertise-client-urls', `http://${unreachableEndpoint}`] });
     const { endpoint } = c.member(0);
-    await until('peers to be connected', async () => (await seen([endpoint])).spare === 1);
-    expect((await seen([endpoint])).members).toEqual(['m0 serves', 'm1 unreachable', 'm2 unreachable']);
+    await expect
+      .poll(() => seen([endpoint]))
+      .toEqual({ faultTolerance: 1, members: ['m0 serves', 'm1 unreachable', 'm2 unreachable'] });
     await c.member(2).stop('SIGKILL');
-    await until('m2 to be missed', async () => (await seen([endpoint])).members[2] === 'm2 gone');
-    expect((await seen([endpoint])).spare).toBe(0);
+    await expect
+      .poll(() => seen([endpoint]))
+      .toEqual({ faultTolerance: 0, members: ['m0 serves', 'm1 unreachable', 'm2 gone'] });
   });
 
   it('counts members that require auth as up, with or without a login', async () => {
@@ -75,10 +74,9 @@ describe.each(kinds)('clusterHealth with three %s members', { timeout: 120_000 }
       [true, true],
       [true, true],
     ]);
-    const serves = { spare: 1, members: ['m0 serves', 'm1 serves', 'm2 serves'] };
-    expect(await seen(endpoints, { username: 'root', password: () => 'secret' })).toEqual(serves);
+    expect(await seen(endpoints, { username: 'root', password: () => 'secret' })).toEqual(allServe);
     // The check must also work with a cached token that the server no longer accepts.
     const tokens = { load: () => 'stale.1', save: () => undefined };
-    expect(await seen(endpoints, { username: 'root', password: 'secret', tokens })).toEqual(serves);
+    expect(await seen(endpoints, { username: 'root', password: 'secret', tokens })).toEqual(allServe);
   });
 });
