@@ -44,12 +44,14 @@ async function restore({ members }: ProcessCluster, backups: string): Promise<vo
 }
 
 /** docs/runbooks/quorum-loss.md */
-async function rescue({ members }: ProcessCluster): Promise<void> {
+async function rescue({ members }: ProcessCluster, _backups: string, watched: () => string): Promise<void> {
   const [survivor, ...lost] = members as [MemberProcess, ...MemberProcess[]];
   // A repeated command raises the revision only once.
   for (let i = 0; i < 2; i++)
     await tsetcd('cluster', 'rescue', survivor.options.dataDir, '--end-other-members', '--yes');
   await survivor.start();
+  // The second member's addition leaves no leader until it starts, which would cancel the watch for another reason.
+  await until('the watcher to learn of the compaction', () => watched().includes('compacted'), 60_000);
   for (const [i, old] of lost.entries()) {
     moveAside(old);
     const add = [`--endpoints=${survivor.url}`, 'member', 'add', `${old.options.name}`, `--peer-urls=${peerUrl(old)}`];
@@ -89,7 +91,7 @@ describe.runIf(etcdctl !== undefined)('revisions continue', { timeout: 180_000 }
     await until('the watcher to see the last write', () => watched().includes('lost9'), 30_000);
     await Promise.all([b.stop('SIGKILL'), c.stop('SIGKILL')]);
 
-    await recover(cluster, backups);
+    await recover(cluster, backups, watched);
 
     const client = cluster.client(cluster.member(1));
     expect(await client.getText('key')).toBe('kept');
