@@ -328,7 +328,7 @@ export class WebConsole {
       this.#sessions.remove(token);
       return succeed(response, {});
     }
-    const sessionEnd = session?.life.signal;
+    const sessionEnd = session?.ended.signal;
     const signal = sessionEnd === undefined ? disconnected : AbortSignal.any([disconnected, sessionEnd]);
     await this.#dispatch({ name, ask, access, signal, sessionEnd }, request, response).catch((error: unknown) => {
       if (sessionEnd?.aborted !== true || mutatingMethods.has(name)) throw error;

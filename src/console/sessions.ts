@@ -21,7 +21,7 @@ export interface ConsoleSession {
   /** Whether the cluster has refused the session's password. */
   isRefused: boolean;
   /** Aborted when the session ends, which ends its feeds, downloads and other running requests. */
-  readonly life: AbortController;
+  readonly ended: AbortController;
 }
 
 const hashToken = (token: string): string => createHash('sha256').update(token).digest('hex');
@@ -47,7 +47,7 @@ export class ConsoleSessionStore {
       lasting: options.lasting ?? false,
       usedMs: this.#clock.mono(),
       isRefused: false,
-      life: new AbortController(),
+      ended: new AbortController(),
     });
     return token;
   }
@@ -83,7 +83,7 @@ export class ConsoleSessionStore {
   #end(key: string): void {
     const session = this.#byToken.get(key);
     this.#byToken.delete(key);
-    session?.life.abort();
+    session?.ended.abort();
     // Close the cluster client only if the session came from a login. Sessions that never expire (`lasting`) share the
     // console's own client, which is closed by its owner.
     if (session?.lasting === false) session.access.close();

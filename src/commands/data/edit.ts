@@ -32,8 +32,7 @@ function fileNameFor(key: string): string {
 }
 
 /**
- * Runs the editor. Does not block the event loop, so that connections stay open even if
- * editing takes hours.
+ * Runs the editor. Does not block the event loop, so that connections stay open even if editing takes hours.
  * @throws CommandError
  */
 async function runEditor(env: NodeJS.ProcessEnv, file: string): Promise<void> {
