@@ -22,8 +22,7 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 
 const apiserver = 'k8s.io/apiserver';
-/** The newest version that Go 1.26 builds. */
-const version = 'v0.37.4';
+const version = 'v0.38.0';
 const here = dirname(fileURLToPath(import.meta.url));
 const top = join(here, '../../..');
 const { values, positionals } = parseArgs({
@@ -49,7 +48,7 @@ const copy = join(dir, 'apiserver');
 const room = join(copy, 'pkg/storage/etcd3');
 if (!existsSync(tests)) {
   if (!existsSync(join(dir, 'go.mod'))) {
-    writeFileSync(join(dir, 'go.mod'), 'module kubernetescheck\n\ngo 1.26\n');
+    writeFileSync(join(dir, 'go.mod'), 'module kubernetescheck\n\ngo 1.27\n');
     const { Dir } = JSON.parse(go('mod', 'download', '-json', `${apiserver}@${version}`));
     cpSync(Dir, copy, { recursive: true });
     makeWritable(copy);

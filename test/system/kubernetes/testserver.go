@@ -29,8 +29,8 @@ func freeURL(t testing.TB) url.URL {
 	return url.URL{Scheme: "http", Host: l.Addr().String()}
 }
 
-// NewTestConfig returns a member configuration with free ports and a temporary directory.
-func NewTestConfig(t testing.TB) *embed.Config {
+// memberConfig returns a member configuration with free ports and a temporary directory.
+func memberConfig(t testing.TB) *embed.Config {
 	cfg := embed.NewConfig()
 	client, peer := freeURL(t), freeURL(t)
 	cfg.ListenClientUrls, cfg.AdvertiseClientUrls = []url.URL{client}, []url.URL{client}
@@ -41,10 +41,11 @@ func NewTestConfig(t testing.TB) *embed.Config {
 }
 
 // RunEtcd starts a member process and returns a client. Both are closed when the test ends.
-func RunEtcd(t testing.TB, cfg *embed.Config) *kubernetes.Client {
+func RunEtcd(t testing.TB, changes ...func(*embed.Config)) *kubernetes.Client {
 	t.Helper()
-	if cfg == nil {
-		cfg = NewTestConfig(t)
+	cfg := memberConfig(t)
+	for _, change := range changes {
+		change(cfg)
 	}
 	program := strings.Fields(os.Getenv("TSETCD_KUBERNETES_SERVER"))
 	if len(program) == 0 {
