@@ -141,7 +141,9 @@ function Views({ me, clusters, losses, refresh, leave }: Visitor & { readonly me
             {failure.message}
           </Notice>
         )}
-        {me.roots.length === 0 && <Notice banner>{me.unsure === true ? t.unknownPermissions : t.noPermissions(me.user)}</Notice>}
+        {me.roots.length === 0 && (
+          <Notice banner>{me.unsure === true ? t.unknownPermissions : t.noPermissions(me.user)}</Notice>
+        )}
       </>
       {/* When a permission ends, the view starts afresh, without what it had loaded. */}
       <main key={losses} id="content" tabIndex={-1}>
