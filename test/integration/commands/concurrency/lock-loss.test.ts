@@ -9,7 +9,7 @@ import { Txn } from '../../../../src/client/txn.ts';
 import { Session } from '../../../../src/client/concurrency/session.ts';
 import { CliFixture } from '../../../support/command-line.ts';
 import { scratch } from '../../../support/scratch.ts';
-import { delayLogins } from '../../../support/slow-login.ts';
+import { delayLogins } from '../../../support/recovery/slow-login.ts';
 import { until } from '../../../support/wait.mjs';
 import { exitsWith, parseFailure, jsonErrors } from '../../../support/error-reason.ts';
 

@@ -1,6 +1,6 @@
 /** Slows the logins at members in this process. */
 import { onTestFinished, vi } from 'vitest';
-import { LoginBackoff, loginDelayMsMax } from '../../src/server/auth/login-backoff.ts';
+import { LoginBackoff, loginDelayMsMax } from '../../../src/server/auth/login-backoff.ts';
 
 /** Until the test ends, each login waits as long as it can after other clients' failures. */
 export function delayLogins(): void {
