@@ -176,6 +176,8 @@ export class Member implements MemberFacade, ReadyLoopHooks {
   #onPublished: (() => void) | undefined;
   /** Responds to the configuration change that was just applied. Called once the consistent index has been set. */
   #confChangeResponder: (() => void) | undefined;
+  /** Whether the entry that was just applied published a member. */
+  #hasMemberPublished = false;
   #firstCommitTerm = 0;
   #soleVoter = false;
   /**
@@ -316,7 +318,10 @@ export class Member implements MemberFacade, ReadyLoopHooks {
       spans: this.#spans,
       onApplied,
       onSlice,
-      onMemberPublished: () => this.clock.defer(() => this.duties.memberPublished()),
+      onMemberPublished: () => {
+        this.#hasMemberPublished = true;
+        this.clock.defer(() => this.duties.memberPublished());
+      },
     });
   }
 
@@ -692,6 +697,9 @@ export class Member implements MemberFacade, ReadyLoopHooks {
   }
 
   entryApplied(_entry: Entry): void {
+    // Commit now: a leader that has forgotten in a crash which members have served looks as if it had lost its data.
+    if (this.#hasMemberPublished) this.#backend.commit(() => {});
+    this.#hasMemberPublished = false;
     if (!this.#entries.answer() && this.#confChangeResponder !== undefined) {
       // Commit the configuration change to the store now, instead of with the next batch. If one of two voters was
       // removed, and the other restarted before this commit, it would wait for the vote of a member that no longer

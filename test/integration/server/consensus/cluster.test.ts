@@ -39,6 +39,20 @@ it('raises the cluster version as soon as a late member of a new cluster has sta
   expect(cluster.fatal).toEqual([]);
 });
 
+it('commits each published member to the store without waiting for the next batch', async () => {
+  const cluster = new TestCluster(['a', 'b', 'c']);
+  onTestFinished(() => cluster.stop());
+  const flags = ['--backend-batch-interval=1h'];
+  const members = () => [...cluster.servers.values()].map(({ member }) => member);
+  await cluster.start(flags);
+  // A new version is committed at once too, so publish a member again after that.
+  await until('the version', () => members().every((member) => member.cluster.version === '3.7.0'));
+  await cluster.stopOne('c');
+  await cluster.startOne('c', flags);
+  const published = cluster.servers.get('c')!.member.appliedIndex;
+  await expect.poll(() => members().filter(({ backend }) => backend.durableIndex >= published).length).toBe(3);
+});
+
 describe('a three-member cluster', () => {
   let cluster: TestCluster;
   beforeEach(async () => {
