@@ -136,7 +136,7 @@ it.each(['--timeout=30s', '--try', '--limit=2'])('`lock` refuses its own flag %s
   expect(await cli.failure(['lock', 'l', 'true', flag])).toEqual(exitsWith(128, 'ambiguousFlag', 'put --'));
 });
 
-it('`lock` releases the lock after its command although it needs a slow login first', async () => {
+it('`lock` releases its lock when the login after a password change takes over a second', async () => {
   const secured = await CliFixture.open({ 'bcrypt-cost': 4 });
   const root = { name: 'root', password: 'secret' };
   await secured.member.client.call(Auth.userAdd, root);

@@ -39,7 +39,7 @@ it('raises the cluster version as soon as a late member of a new cluster has sta
   expect(cluster.fatal).toEqual([]);
 });
 
-it('commits each published member to the store without waiting for the next batch', async () => {
+it('makes published client URLs durable without waiting for the next batch', async () => {
   const cluster = new TestCluster(['a', 'b', 'c']);
   onTestFinished(() => cluster.stop());
   const flags = ['--backend-batch-interval=1h'];
