@@ -85,8 +85,9 @@ export const rules = {
     'foreign-leader': {
       action: 'stop',
       // The leader does not know that this member has served clients. A removed member does not match this rule, since
-      // the leader does not list it at all; it stops when a peer reports its removal.
-      when: (e) => e.role === 'leader' && listsAsNew(e.memberId)(e.theirs),
+      // the leader does not list it at all; it stops when a peer reports its removal. The leader's log counts too: after
+      // a crash, the leader may need this member to commit the entry that publishes it again.
+      when: (e) => e.role === 'leader' && listsAsNew(e.memberId)(e.theirs) && !e.publishing.includes(e.memberId),
       isEarly: (e) => e.elapsedMs < peerGraceMs,
     },
     'emptied-voter': {

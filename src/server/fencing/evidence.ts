@@ -8,12 +8,14 @@ export type Members = readonly ClusterMember[];
 /** A time in seconds for each member: a Unix time in a marker file, or an age in a `PartitionReport`. */
 export type MemberTimes = ReadonlyMap<MemberId, number>;
 
-/** A member's report on the peers that it removed or lost contact with. */
+/** A member's report on its peers, with facts that its member list does not show. */
 export interface PartitionReport {
   /** The members that the reporting member removed when it forced a new cluster. */
   readonly forcedOut: MemberTimes;
   /** The members that were disconnected while the reporting member's cluster had a leader. */
   readonly goneOnWithout: MemberTimes;
+  /** The members whose client URLs are published by entries that the reporting member has not applied yet. */
+  readonly publishing: readonly MemberId[];
   /** The reporting member's current time, in Unix seconds; NaN if unknown. */
   readonly nowSeconds: number;
 }
@@ -120,6 +122,8 @@ export interface Evidence {
      * record of that.
      */
     readonly witnesses: readonly (Members | undefined)[];
+    /** See `PartitionReport`. Fetched only from a leader that lists this member as never having served. */
+    readonly publishing: readonly MemberId[];
   };
   /**
    * The facts for this situation: this member is the only one in its cluster, but an unknown peer contacts it, and that

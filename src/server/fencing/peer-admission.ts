@@ -6,12 +6,13 @@ import { type MemberId, type Message, MessageType } from '../../raft/types.ts';
 import { type Revision, StoreCorruptError } from '../../store/backend.ts';
 import { hasServed } from '../membership/cluster.ts';
 import { decide, hasServedIn, listsAsAdded, listsAsNew, missedFirstStart, type Verdict, voters } from './decide.ts';
-import type { Evidence, FencingTransport, Members, PeerNewestWrite } from './evidence.ts';
+import type { Evidence, FencingTransport, Members, PartitionReport, PeerNewestWrite } from './evidence.ts';
 
 /** Maximum number of raft messages held back while waiting for a peer's member list. Raft resends dropped messages. */
 const waitingMax = 64;
 
 type Role = Evidence['message']['role'];
+type PeerAnswers = Pick<Evidence['message'], 'theirs' | 'write' | 'witnesses' | 'publishing'>;
 
 export interface PeerAdmissionOptions {
   readonly memberId: MemberId;
@@ -24,7 +25,7 @@ export interface PeerAdmissionOptions {
   readonly isFreshRestore: boolean;
   readonly clock: Pick<Clock, 'mono'>;
   readonly log: Pick<Log, 'warn'>;
-  readonly transport: Pick<FencingTransport, 'requestMembers' | 'newestWrite'>;
+  readonly transport: Pick<FencingTransport, 'requestMembers' | 'requestPartitionReport' | 'newestWrite'>;
   readonly members: () => Members;
   readonly hasLeader: () => boolean;
   readonly revision: () => number;
@@ -126,7 +127,7 @@ export class PeerAdmission {
     }
   }
 
-  async #gather(peerId: MemberId, role: Role): Promise<Pick<Evidence['message'], 'theirs' | 'write' | 'witnesses'>> {
+  async #gather(peerId: MemberId, role: Role): Promise<PeerAnswers> {
     const { memberId, members, transport } = this.#options;
     const call = (id: MemberId): Promise<Members | undefined> =>
       new Promise((resolve) => transport.requestMembers(id, resolve));
@@ -145,7 +146,12 @@ export class PeerAdmission {
     // caught up since the first request. Its write could then simply be recent, rather than a sign that its data has
     // diverged.
     const now = write === 'missing' || write === 'compacted' ? await call(peerId) : theirs;
-    return { theirs: now ?? theirs, write: now === undefined ? 'unknown' : write, witnesses };
+    const report =
+      role === 'leader' && listsAsNew(memberId)(theirs)
+        ? await new Promise<PartitionReport | undefined>((resolve) => transport.requestPartitionReport(peerId, resolve))
+        : undefined;
+    const publishing = report?.publishing ?? [];
+    return { theirs: now ?? theirs, write: now === undefined ? 'unknown' : write, witnesses, publishing };
   }
 
   /** Looks up the peer's newest write in the local store. All members of one cluster store the same bytes for a row. */

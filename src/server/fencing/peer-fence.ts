@@ -4,19 +4,28 @@
  */
 import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
+import type { RaftMachine } from '../../raft/machine.ts';
 import { type MemberId, type Message, noMemberId } from '../../raft/types.ts';
 import type { Member } from '../consensus/member.ts';
+import { hasServed } from '../membership/cluster.ts';
 import { AbsenceLog } from './absence-log.ts';
 import { isMajority, voters } from './decide.ts';
 import type { FencingTransport, Members, PartitionReport } from './evidence.ts';
 import type { Markers } from './markers.ts';
 import { PeerAdmission, type PeerAdmissionOptions } from './peer-admission.ts';
+import { findPublishedMember } from './raft-log.ts';
 import { RemovalNoticeHandler, type RemovalNoticeHandlerOptions } from './removal-notices.ts';
 
 const updateIntervalMs = 1000;
+/**
+ * How many unapplied entries a report searches. One that a peer has applied is among the first, since a crash loses only
+ * the last changes of the commit index.
+ */
+const searchedEntriesMax = 1000;
 
 export interface PeerFenceOptions extends Pick<RemovalNoticeHandlerOptions, 'onRemoved'> {
-  readonly member: Pick<Member, 'memberId' | 'leader' | 'cluster' | 'kv' | 'step'>;
+  readonly member: Pick<Member, 'memberId' | 'leader' | 'cluster' | 'kv' | 'step' | 'appliedIndex'>;
+  readonly raft: Pick<RaftMachine, 'entriesBetween'>;
   readonly transport: FencingTransport;
   readonly markers: Markers;
   readonly clock: Pick<Clock, 'mono' | 'wall' | 'every'>;
@@ -36,7 +45,7 @@ export interface PeerFence {
 }
 
 export function createPeerFence(options: PeerFenceOptions): PeerFence {
-  const { member, transport, markers, clock } = options;
+  const { member, raft, transport, markers, clock } = options;
   const { memberId } = member;
   const members = (): Members => member.cluster.members();
   const isConnected = (id: MemberId): boolean => id === memberId || transport.activeSince(id) !== undefined;
@@ -48,11 +57,23 @@ export function createPeerFence(options: PeerFenceOptions): PeerFence {
   const common = { ...options, memberId, members };
   const absences = new AbsenceLog({ ...common, isLed });
   const forcedOut = markers.read('forced-out');
+  const findPublishing = (): MemberId[] => {
+    const unpublished = members().flatMap((m) => (hasServed(m) ? [] : m.id));
+    if (unpublished.length === 0) return [];
+    const from = member.appliedIndex + 1;
+    const published = raft.entriesBetween(from, from + searchedEntriesMax, Infinity).map(findPublishedMember);
+    return unpublished.filter((id) => published.includes(id));
+  };
   const report = (): PartitionReport => {
     const nowSeconds = clock.wall() / 1000;
     // Omit removals with a time in the future: the local clock is or was wrong, so their age is unknown.
     const ages = [...forcedOut].map(([id, at]) => [id, Math.floor(nowSeconds) - at] as const);
-    return { forcedOut: new Map(ages.filter(([, ago]) => ago >= 0)), goneOnWithout: absences.secondsAgo, nowSeconds };
+    return {
+      forcedOut: new Map(ages.filter(([, ago]) => ago >= 0)),
+      goneOnWithout: absences.secondsAgo,
+      publishing: findPublishing(),
+      nowSeconds,
+    };
   };
   const notices = new RemovalNoticeHandler({ ...common, leader, absences, report });
   const step = (m: Message): void => member.step(m);

@@ -27,14 +27,15 @@ export function hasNeverSeenLeader({ hardState, entries, snapshotTerm }: RaftLog
   return hardState.term === 1 || (lastTerm === 1 && hardState.vote === memberId);
 }
 
+/** The member whose client URLs this entry publishes, if any. */
+export const findPublishedMember = ({ Type, Data }: Entry): MemberId | undefined =>
+  Type === EntryType.EntryNormal && !isV2Request(Data)
+    ? InternalRaftRequest.decode(Data).clusterMemberAttrSet?.memberID
+    : undefined;
+
 /** Whether the log contains the entry with which this member publishes its client URLs. */
 export const hasPublished = ({ entries }: Pick<RaftLog, 'entries'>, memberId: MemberId): boolean =>
-  entries.some(
-    ({ Type, Data }) =>
-      Type === EntryType.EntryNormal &&
-      !isV2Request(Data) &&
-      InternalRaftRequest.decode(Data).clusterMemberAttrSet?.memberID === memberId,
-  );
+  entries.some((entry) => findPublishedMember(entry) === memberId);
 
 /** Records in a marker file which members were removed by forcing a new cluster, and when. @throws DiskError */
 export function recordForcedRemovals(markers: Markers, added: readonly Entry[], nowMs: number): void {

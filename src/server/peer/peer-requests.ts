@@ -9,7 +9,7 @@ import { parseMemberTimes } from '../fencing/markers.ts';
 import { formatIdAsHex } from '../membership/ids.ts';
 import { decodeMembers, type ClusterMember } from '../membership/member-json.ts';
 import type { Revision } from '../../store/backend.ts';
-import { type LocalMemberIdentity, peerIdentityHeaders } from './compatibility.ts';
+import { type LocalMemberIdentity, parseHexMemberId, peerIdentityHeaders } from './compatibility.ts';
 import { timesFileBytesMax } from '../../store/times/times-file.ts';
 import { type PeerHttpResponse, type PeerRequestOptions, type PeerClient, PeerTimeoutError } from './peer-client.ts';
 import type { PartitionReport } from '../fencing/evidence.ts';
@@ -24,10 +24,11 @@ import {
 export const memberIdUrlPath = '/members/own-id';
 /**
  * Response headers of `/members/own-id`. They list the peers that the responding member removed by forcing a new
- * cluster, and the peers that were disconnected while its cluster had a leader.
+ * cluster, the peers that were disconnected while its cluster had a leader, and those that its unapplied entries publish.
  */
 export const forceRemovedHeader = 'x-forced-out';
 export const absenceLogHeader = 'x-gone-on-without';
+export const publishingHeader = 'x-publishing';
 /** The path at which a member reports the hash of a revision, and its newest revision. */
 export const hashKvUrlPath = '/members/hashkv';
 /**
@@ -76,7 +77,7 @@ export function fetchPeerMembers(
   );
 }
 
-/** Asks a peer which members it removed or lost contact with. etcd members do not report this. */
+/** Fetches a peer's `PartitionReport`. etcd members do not provide one. */
 export function fetchPartitionReport(
   client: PeerClient,
   timeoutMs: number,
@@ -88,6 +89,9 @@ export function fetchPartitionReport(
     done({
       forcedOut: parseMemberTimes(String(forcedOut ?? '').split(',')),
       goneOnWithout: parseMemberTimes(String(goneOnWithout ?? '').split(',')),
+      publishing: String(answer.headers[publishingHeader] ?? '')
+        .split(',')
+        .flatMap((id) => parseHexMemberId(id) ?? []),
       nowSeconds: Date.parse(date) / 1000,
     });
   });

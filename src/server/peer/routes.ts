@@ -42,7 +42,13 @@ import {
 } from './compatibility.ts';
 import { peerMessageBytesMax } from './framing.ts';
 import type { PeerMetrics } from './peer-metrics.ts';
-import { forceRemovedHeader, absenceLogHeader, hashKvUrlPath, memberIdUrlPath } from './peer-requests.ts';
+import {
+  forceRemovedHeader,
+  absenceLogHeader,
+  publishingHeader,
+  hashKvUrlPath,
+  memberIdUrlPath,
+} from './peer-requests.ts';
 import type { PartitionReport } from '../fencing/evidence.ts';
 import { renewalBatchUrlPath, renewBatch } from './renewal-batches.ts';
 import { receiveSnapshot } from './snapshot/snapshot-receiver.ts';
@@ -69,7 +75,6 @@ export interface PeerRoutesOptions {
   readonly databasePath: (index: number) => string;
   /** Called when a learner was promoted at another member's request. */
   readonly onPromoted?: ((id: MemberId, peer: CallPeerInfo) => void) | undefined;
-  /** Returns this member's report on the peers that it removed or lost contact with. */
   readonly partitionReport?: () => PartitionReport;
   /** Returns a row's on-disk record, for a peer whose own copy is corrupt; undefined if this member lacks the row. */
   readonly rowCopy: (revision: Revision) => Uint8Array | undefined;
@@ -357,12 +362,13 @@ class Routes {
   /** Lets a process that starts with a copy of this member's data detect that this member is running. */
   #ownId(request: HttpRequest, response: HttpResponse): void {
     if (rejectDisallowedMethod(request, response)) return;
-    const { forcedOut, goneOnWithout } = this.#options.partitionReport?.() ?? {};
+    const { forcedOut, goneOnWithout, publishing = [] } = this.#options.partitionReport?.() ?? {};
     const headers = { ...this.#clusterHeader };
     if (forcedOut !== undefined && forcedOut.size > 0)
       headers[forceRemovedHeader] = formatMemberTimes(forcedOut).join();
     if (goneOnWithout !== undefined && goneOnWithout.size > 0)
       headers[absenceLogHeader] = formatMemberTimes(goneOnWithout).join();
+    if (publishing.length > 0) headers[publishingHeader] = publishing.map(formatIdAsHex).join();
     sendTextResponse(response, 200, formatIdAsHex(this.#options.member.memberId), headers);
   }
 

@@ -162,7 +162,7 @@ export function assembleMember(parts: MemberAssemblyOptions, undo: CleanupStack)
   if (transport.peerClocks !== undefined)
     times.clock.voterCount = () => member.cluster.members().filter(({ isLearner }) => !isLearner).length;
   const fenced = peerNetwork?.transport ?? server.fencingTransport;
-  const fence = fenced && fenceMember(parts, member, fenced);
+  const fence = fenced && fenceMember(parts, member, raft, fenced);
   undo.push(() => fence?.close());
   if (fence !== undefined) peerNetwork?.bind(member, fence);
   corruptRows.bind(member, transport);

@@ -2,6 +2,7 @@
  * Sets up fencing: the checks that stop a member which must not take part in the cluster, for example because it has
  * lost its data. Selects the checks that apply to this member, and the error with which each one stops it.
  */
+import type { RaftMachine } from '../../raft/machine.ts';
 import { UnusableDataError } from '../bootstrap/data-dir.ts';
 import type { Member } from '../consensus/member.ts';
 import { hasServedIn } from '../fencing/decide.ts';
@@ -19,7 +20,12 @@ interface FenceMemberOptions extends Pick<PeerFenceOptions, 'markers' | 'onRemov
   readonly onFatal: (error: Error) => void;
 }
 
-export function fenceMember(options: FenceMemberOptions, member: Member, transport: FencingTransport): PeerFence {
+export function fenceMember(
+  options: FenceMemberOptions,
+  member: Member,
+  raft: RaftMachine,
+  transport: FencingTransport,
+): PeerFence {
   const { server, state, store, onFatal } = options;
   const { config, clock, log } = server;
   const isNew = hasNeverSeenLeader(state.raftInitial, state.memberId);
@@ -38,7 +44,15 @@ export function fenceMember(options: FenceMemberOptions, member: Member, transpo
     rowCopy: (revision) => store.backend.rowCopy(revision),
     onStop: () => onFatal(stopError()),
   };
-  return createPeerFence({ ...options, member, transport, clock, log, admission: isChecked ? admission : undefined });
+  return createPeerFence({
+    ...options,
+    member,
+    raft,
+    transport,
+    clock,
+    log,
+    admission: isChecked ? admission : undefined,
+  });
 }
 
 /**

@@ -55,15 +55,21 @@ export class FencingHarness {
     if (new Set(ids).size < ids.length) this.world.fail('two processes run as one member');
   }
 
+  /** Adds the three machines of `bootstrap`, but starts none. */
+  addMachines({ grown = false } = {}): [Machine, Machine, Machine] {
+    const all = [0, 1, 2].map(() => this.cluster.addMachine());
+    all.push(...all.splice(0, this.random.u32() % 3));
+    for (const m of all) m.initialCluster = describe(grown ? all.slice(0, all.indexOf(m) + 1) : all);
+    return all as [Machine, Machine, Machine];
+  }
+
   /**
    * Bootstraps three members, and writes the key `old`. With `grown`, the first of the returned machines starts alone,
    * and the other two are added to it.
    */
   async bootstrap({ grown = false } = {}): Promise<[Machine, Machine, Machine]> {
-    const all = [0, 1, 2].map(() => this.cluster.addMachine());
-    all.push(...all.splice(0, this.random.u32() % 3));
-    const [a, b, c] = all as [Machine, Machine, Machine];
-    for (const m of all) m.initialCluster = describe(grown ? all.slice(0, all.indexOf(m) + 1) : all);
+    const all = this.addMachines({ grown });
+    const [a, b, c] = all;
     await this.serve(...(grown ? [a] : all));
     for (const m of grown ? [b, c] : []) {
       await this.addMember(a, m);

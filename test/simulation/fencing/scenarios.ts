@@ -2,6 +2,7 @@
  * Scenarios in which a member's data is wiped, copied, restored or forced into a new cluster. Each checks which members
  * serve which keys afterwards.
  */
+import { findPublishedMember } from '../../../src/server/fencing/raft-log.ts';
 import type { Machine } from '../machine.ts';
 import type { FencingHarness } from './harness.ts';
 
@@ -417,5 +418,34 @@ export const fencingScenarios = {
     s.fenced.delete(c);
     await s.serve(c);
     await s.expectKeys([c], 'old');
+  },
+
+  async 'intact: a follower is elected before it has learned that a late member serves'(s) {
+    const [a, b, late] = s.addMachines();
+    await s.serve(a, b);
+    const [leader, follower] = a.process?.server?.member.leadership.isLeader ? [a, b] : [b, a];
+    const { raft } = follower.process!.server!;
+    const from = raft.lastIndex + 1;
+    s.start(late);
+    await s.until("the late member's entry", () =>
+      raft.entriesBetween(from, Infinity, Infinity).some(findPublishedMember),
+    );
+    s.isolate(follower);
+    await s.serve(late);
+    s.kill(leader, late);
+    await s.advance(5000);
+    s.heal();
+    await s.serve(late);
+    await s.expectKeys([follower, late]);
+  },
+  async 'intact: all are killed before they have stored which members serve'(s) {
+    const all = s.addMachines();
+    s.start(...all);
+    await s.until('two members to serve', () => all.filter((m) => m.process?.channel !== undefined).length >= 2);
+    await s.advance(s.random.u32() % 100);
+    s.kill(...all);
+    await s.advance(2000);
+    await s.serve(...all);
+    await s.expectKeys(all);
   },
 } satisfies Record<string, (s: FencingHarness) => Promise<void>>;

@@ -42,6 +42,8 @@ class Member {
   /** The member lists that each peer returns, by peer ID. The last list is repeated for further requests. */
   readonly answers: Record<number, (Members | undefined)[]> = {};
   newest: PeerNewestWrite | undefined;
+  /** The members that a peer's unapplied entries publish; undefined if it gives no report. */
+  publishing: bigint[] | undefined;
   readonly asked: number[] = [];
   readonly stepped: Message[] = [];
   readonly doubted: unknown[] = [];
@@ -60,6 +62,15 @@ class Member {
           this.asked.push(Number(id));
           done(answers.length > 1 ? answers.shift() : answers[0]);
         },
+        requestPartitionReport: (_id, done) =>
+          done(
+            this.publishing && {
+              forcedOut: new Map(),
+              goneOnWithout: new Map(),
+              nowSeconds: 0,
+              publishing: this.publishing,
+            },
+          ),
         newestWrite: (_id, _from, done) => done(this.newest),
       },
       members: () => own,
@@ -184,6 +195,14 @@ describe('PeerAdmission on a restarted member', () => {
 
   it('stops the member if the leader still lists it as unstarted after 5 seconds', async () => {
     expect(await new Member().fates(2, MsgHeartbeat, [0, 4999, 5000], list(2, 3))).toBe('wait wait stop');
+  });
+
+  it.each([
+    ['admits a leader whose unapplied entries publish this member', [3n, 1n], 'accept accept'],
+    ["stops the member if the leader's unapplied entries publish only others", [3n], 'wait stop'],
+  ])('%s', async (_, publishing, fates) => {
+    const m = Object.assign(new Member(), { publishing });
+    expect(await m.fates(2, MsgHeartbeat, [0, 5000], list(2))).toBe(fates);
   });
 
   it('admits a leader that does not list this member or does not respond for 5 seconds', async () => {

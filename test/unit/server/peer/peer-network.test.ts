@@ -1,5 +1,6 @@
 // Tests a member's assembled peer network: what it reports about the member, and that closing it stops everything.
 import { expect, it } from 'vitest';
+import { InternalRaftRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import { silentLog } from '../../../../src/base/log.ts';
 import { MemoryDisk } from '../../../../src/base/memory-disk.ts';
 import { MetricsRegistry } from '../../../../src/base/metrics.ts';
@@ -9,7 +10,9 @@ import type { Member } from '../../../../src/server/consensus/member.ts';
 import { Markers } from '../../../../src/server/fencing/markers.ts';
 import { createPeerFence } from '../../../../src/server/fencing/peer-fence.ts';
 import { peerIdentityHeaders } from '../../../../src/server/peer/compatibility.ts';
+import type { PeerClient } from '../../../../src/server/peer/peer-client.ts';
 import { createPeerNetwork } from '../../../../src/server/peer/peer-network.ts';
+import { fetchPartitionReport } from '../../../../src/server/peer/peer-requests.ts';
 import { raftNotRunningMessage, removedSenderMessage } from '../../../../src/server/peer/transport.ts';
 import type { HttpRequest, HttpResponse } from '../../../../src/wire/http/http.ts';
 import { configFromArgs } from '../bootstrap/harness.ts';
@@ -54,8 +57,9 @@ it('createPeerNetwork serves its member until closed, then releases timers and t
   const stepped: unknown[] = [];
   const member = {
     memberId: 1n,
+    appliedIndex: 7,
     cluster: {
-      members: () => [{ clientUrls: [] }],
+      members: () => [4n, 5n, 0xabn].map((id) => ({ id, clientUrls: [] })),
       member: () => ({ peerUrls: ['http://moved:1'] }),
       isRemoved: () => false,
       isDurablyRemoved: (id: bigint) => id === 3n,
@@ -64,8 +68,15 @@ it('createPeerNetwork serves its member until closed, then releases timers and t
     clock,
     random: { u64: () => 7n },
   } as unknown as Member;
+  const unapplied = [4n, 0xabn].map((memberID, i) => ({
+    Type: 0,
+    Term: 2,
+    Index: 8 + i,
+    Data: InternalRaftRequest.encode({ clusterMemberAttrSet: { memberID } }),
+  }));
   const fence = createPeerFence({
     member,
+    raft: { entriesBetween: (from) => unapplied.filter(({ Index }) => Index >= from) },
     transport,
     markers,
     clock,
@@ -80,19 +91,22 @@ it('createPeerNetwork serves its member until closed, then releases timers and t
     removedSenderMessage,
     1,
   ]);
-  // A member reports the peers that it removed by forcing a new cluster.
+  // A member reports the peers that it removed by forcing a new cluster, and those that its log is about to publish.
+  const client = {
+    request: ({ method, path }, done) =>
+      side.handler(
+        { method, path, headers: new Map() } as unknown as HttpRequest,
+        {
+          head: (status, headers) => done(undefined, { status, headers }),
+          end: () => undefined,
+        } as unknown as HttpResponse,
+      ),
+  } as PeerClient;
   const reported: unknown[] = [];
-  const ask = (): void =>
-    side.handler(
-      { method: 'GET', path: '/members/own-id', headers: new Map() } as unknown as HttpRequest,
-      {
-        head: (_status: number, sent: Record<string, string>) =>
-          reported.push(sent['x-forced-out'], sent['x-gone-on-without']),
-        end: () => undefined,
-      } as unknown as HttpResponse,
-    );
-  ask();
-  expect(reported).toEqual(['2 90', undefined]);
+  fetchPartitionReport(client, 1000, (report) => reported.push(report));
+  expect(reported).toMatchObject([
+    { forcedOut: new Map([[2n, 90]]), goneOnWithout: new Map(), publishing: [4n, 0xabn] },
+  ]);
   // Begin a snapshot transfer, which starts a disk thread beside that of the absence log.
   const headers = new Map(
     Object.entries(peerIdentityHeaders({ ...transport.own, memberId: 2n })).map(([name, value]) => [
