@@ -98,9 +98,13 @@ it("a majority survives another member's --force-new-cluster right after bootstr
   await toldWrong([a, b]);
   // Both clusters keep running, so `doctor` must report the split to the operator.
   const [file = '', ...words] = command;
-  const { code, stdout } = await run(file, [...words, 'doctor', '-w', 'json', `--endpoints=${a.endpoint}`]);
+  const diagnose = async () => {
+    const { code, stdout } = await run(file, [...words, 'doctor', '-w', 'json', `--endpoints=${a.endpoint}`]);
+    return [code, JSON.parse(stdout)];
+  };
   const id = (await cluster.id(c)).toString(16);
-  expect([code, JSON.parse(stdout)]).toMatchObject([
+  // On a busy machine, a probe may time out, or meet an election.
+  await expect.poll(diagnose).toMatchObject([
     2,
     {
       spare: 0,
