@@ -11,6 +11,9 @@ import { typeTag } from '../checks/type-names.ts';
 
 /** Default TTL of a session, as in etcd's clients. */
 const sessionTtlSeconds = 60;
+/** The bounds of `releaseTimeoutMs`. The upper one allows for a new login, which a member may delay by a second. */
+const releaseMsMin = 1000;
+const releaseMsMax = 5000;
 
 /** The options of `Session.create`. */
 export interface SessionOptions extends CallOptions {
@@ -99,6 +102,11 @@ export class Session {
   /** The default timeout of `close`, ms. After the TTL, the lease expires without being revoked. @internal */
   get closeTimeoutMs(): number {
     return Math.min(Math.round(this.ttlMs), this.client.connection.requestTimeoutMs ?? Infinity);
+  }
+
+  /** How long a program that has done its work waits for `close`, ms. An expired lease blocks nobody. @internal */
+  get releaseTimeoutMs(): number {
+    return Math.max(releaseMsMin, Math.min(releaseMsMax, Math.round(this.remainingMs)));
   }
 
   /** The time until the lease expires unless it is renewed, ms. @internal */

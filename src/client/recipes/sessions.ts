@@ -6,11 +6,6 @@ import { Session } from '../concurrency/session.ts';
 import { reportRetry } from '../diagnostics.ts';
 
 const ttlSecondsDefault = 10;
-/**
- * Timeout for revoking a session's lease, ms. It allows for a new login, which a member may delay by a second. If
- * revoking fails, the lease is left to expire.
- */
-const closeMs = 3000;
 
 /** Options of functions that run until they are stopped. */
 export interface SessionLoopOptions {
@@ -39,7 +34,9 @@ export async function runSessionLoop(
     let outcome: SessionLoopOutcome;
     try {
       const session = await Session.create(client, { ttlSeconds, signal });
-      outcome = await work(session).finally(() => session.close({ timeoutMs: closeMs }).catch(() => undefined));
+      outcome = await work(session).finally(() =>
+        session.close({ timeoutMs: session.releaseTimeoutMs }).catch(() => undefined),
+      );
     } catch (error) {
       if (isStopped()) return;
       if (!isClusterOutageError(error) && !(error instanceof LeaseExpiredError)) throw error;

@@ -155,3 +155,14 @@ it('`lock` releases its lock when the login after a password change takes over a
   expect(await held.done).toMatchObject({ code: 0, stderr: '' });
   expect(await admin.list('slow/')).toEqual([]);
 });
+
+it('`lock` gives up releasing its lock in an outage, however long --command-timeout is', async () => {
+  const own = await CliFixture.open();
+  const flag = join(dir, 'member-stopped');
+  const job = `echo started; until [ -e '${flag}' ]; do sleep 0.02; done`;
+  const held = own.start(['--command-timeout=10m', 'lock', 'outage', '--ttl=600', '--', 'sh', '-c', job]);
+  await held.waitForOutput('started');
+  await own.close();
+  writeFileSync(flag, '');
+  expect(await held.done).toMatchObject({ code: 0, stderr: expect.stringContaining('could not be released') });
+});
