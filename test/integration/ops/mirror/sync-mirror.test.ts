@@ -150,10 +150,10 @@ describe.concurrent('make-mirror --sync', { timeout: 120_000 }, () => {
       await (stray ??= sleep(500).then(() => destination.client.put('b/stray', 'v')));
       return call(...args);
     });
-    const log = vi.fn();
-    await mirror({ log }).ready();
+    const lines: string[] = [];
+    await mirror({ log: (line) => lines.push(line) }).ready();
     await converged();
-    expect(log.mock.calls.join()).toContain('"b/stray"');
+    expect(lines.join()).toContain('"b/stray"');
   });
 
   it('notices a restore of the source between the comparison and the watch', async (context) => {
