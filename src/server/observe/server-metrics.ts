@@ -657,8 +657,12 @@ export class ServerMetrics {
     r.read('os_fd_limit', 'gauge', 'Limit on open file descriptors.', () => p.maxFds());
   }
 
-  bindRuntime(f: JsRuntimeMetrics, p: ProcessMetricsSource): void {
+  bindRuntime(runtime: JsRuntimeMetrics, p: ProcessMetricsSource): void {
     const r = this.registry;
+    // One sample for each scrape, since a garbage collection between two would make the sizes contradict each other.
+    let sample: ReturnType<JsRuntimeMetrics['heap']> | undefined;
+    r.onCollect(() => (sample = undefined));
+    const f: JsRuntimeMetrics = { ...runtime, heap: () => (sample ??= runtime.heap()) };
     registerGoRuntimeMetrics(r, f, p);
     r.gauges('nodejs_version_info', 'Version of Node.', ['version']).with(f.version).set(1);
     r.summary('nodejs_eventloop_delay_seconds', 'How late the event loop ran, since the last scrape.', () =>

@@ -195,6 +195,20 @@ it('LeaseGrant raises the TTL to at least 1.5 election timeouts', async () => {
   expect(ttls).toEqual([8, 8, 9]);
 });
 
+it('the heap metrics of one scrape come from one new sample', async () => {
+  let bytes = 0;
+  const heap = () => ({ used: ++bytes, total: bytes, limit: 2 ** 30, external: 0, arrayBuffers: 0 });
+  const runtimeMetrics = { ...startRuntimeMetrics(), heap };
+  const member = await startOn(new FaultyDisk(clock), { processMetrics: processMetricReaders, runtimeMetrics });
+  const scrape = () =>
+    member.server.metrics.text().match(/(?<=^(nodejs_heap_size_(used|total)|go_memstats_heap_sys)_bytes ).*/gm);
+  const expected = (sample: number) => Array(3).fill(String(sample));
+  expect(scrape()).toEqual(expected(bytes));
+  const before = bytes;
+  expect(scrape()).toEqual(expected(before + 1));
+  await member.stop();
+});
+
 it('a member exports process and runtime metrics only when their sources are provided', async () => {
   const runtimeFigures = startRuntimeMetrics();
   const stats = { served: 3, refused: 4 };
