@@ -62,7 +62,8 @@ export class TestCluster {
       addPeer() {},
       removePeer() {},
       updatePeer() {},
-      activeSince: (id) => (this.#reachable(name, id) ? 0 : undefined),
+      // The clock starts with the process, and a membership change needs connections that are 5 s old.
+      activeSince: (id) => (this.#reachable(name, id) ? -60_000 : undefined),
       versions: (done) => {
         done(
           new Map(
