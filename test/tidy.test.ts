@@ -247,6 +247,11 @@ describe('tidy', () => {
     expect(checking.filter((f) => !f.startsWith('host/'))).toEqual([]);
   });
 
+  it('commands test for a terminal only through isTerminal', () => {
+    const found = files.filter((f) => f.startsWith('commands/') && /\b(isatty|isTTY)\b/.test(text.get(f)!));
+    expect(found).toEqual(['commands/process/caller.ts']);
+  });
+
   it('each library is imported only by the modules that own it', () => {
     const owner: Record<string, readonly string[]> = {
       '@grpc/grpc-js': ['wire'],

@@ -15,23 +15,24 @@ jobs:
     uses: ./.github/workflows/long.yml
 
   build:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 60
+    # As for the tests, so that the names and versions of Wine and the emulator do not depend on the runner.
+    container:
+      image: node:26-bookworm
+      options: --init
     steps:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
       - name: Read the version of the shipped Node
         id: shipped
-        run: node -e "import('./scripts/package/node-version.mjs').then((m) => console.log('version=' + m.version))" >> "$GITHUB_OUTPUT"
+        run: bash .ci/shipped-node >> "$GITHUB_OUTPUT"
       - uses: actions/setup-node@v6
         with:
           node-version: ${{ steps.shipped.outputs.version }}
           package-manager-cache: false
-      - name: Install the emulators that run the arm64 and Windows executables
-        run: |
-          sudo apt-get update
-          sudo apt-get install -y qemu-user-static libc6-arm64-cross libstdc++6-arm64-cross libatomic1-arm64-cross wine wine64
+      - run: bash .ci/prepare-release
       - run: npm ci --ignore-scripts
       - run: npm run release -- --tag "$GITHUB_REF_NAME"
       # The compiled archive lacks the licence texts of the libraries in Bun, such as BoringSSL, c-ares and ICU.
@@ -46,7 +47,8 @@ jobs:
   # A separate job, so that no dependency runs with permission to write.
   draft:
     needs: [test, long, build]
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
     permissions:
       contents: write
     steps:

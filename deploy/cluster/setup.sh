@@ -25,7 +25,6 @@ for option in "$@"; do
     *) echo "Warning: $option is ignored without --add-members." >&2 ;;
   esac
 done
-[ -z "$add_members" ] || ask list | grep -q add-named-members || fail '--add-members needs tsetcd 0.9.0 or later on this machine'
 endpoints=$(ask endpoints)
 
 # The lists of names and settings are split into words, but are not patterns.
@@ -65,8 +64,8 @@ if ! echo "$status" | grep -q 'Authentication Status: false'; then
 elif [ -n "$add_members" ]; then
   echo 'Warning: authentication is off. To enable it, run this script without --add-members.' >&2
 else
-  for user in root backup app; do tsetcd user list | grep -qx $user || tsetcd user add $user --no-password; done
-  for role in root app; do tsetcd role list | grep -qx $role || tsetcd role add $role; done
+  for user in root backup app; do tsetcd user add $user --no-password --if-absent; done
+  for role in root app; do tsetcd role add $role --if-absent; done
   tsetcd role grant-permission app readwrite app/ --prefix
   tsetcd user grant-role app app
   tsetcd user grant-role backup root

@@ -7,6 +7,8 @@
 mirror() {
   local code
   code=$(block "=\$$1 tsetcd make-mirror")
+  # Otherwise the caller could still find the previous mirror's log.
+  : >"$work/mirror.log"
   eval "exec env $code ${2-}" >"$work/mirror.log" 2>&1 &
   pid[mirror]=$!
 }
@@ -16,12 +18,12 @@ mirror_refuses() {
   grep "${1-was promoted}" "$work/mirror.log"
 }
 has() { [ "$(at "$1" tsetcd get "$2" --print-value-only)" = "$3" ]; }
-# worker SITE CODE: runs the code with the queue app/jobs as `jobs`, and exits without releasing anything.
+# worker SITE CODE: runs the code with $QUEUE or app/jobs as `jobs`, and exits without releasing anything.
 worker() {
   (cd "$(dirname "$page")/../.." && URL=${client[$1]} CA=$CA node --input-type=module -e "
     import { connect, Queue, Session } from 'tsetcd';
     const client = connect({ endpoints: process.env.URL, tls: { caFile: process.env.CA }, username: 'mirror', password: 'secret' });
-    const [jobs, session] = [new Queue(client, 'app/jobs'), await Session.create(client, { ttlSeconds: 600 })];
+    const [jobs, session] = [new Queue(client, '${QUEUE-app/jobs}'), await Session.create(client, { ttlSeconds: 600 })];
     const take = () => jobs.take(session, { signal: AbortSignal.timeout(60_000) });
     $2
     process.exit();")
@@ -102,6 +104,18 @@ step 'mirror in the usual direction again'
 mirror PRIMARY
 at a tsetcd put app/site primary
 retry 'the copy' has b app/site primary
+
+step "a mirror of a queue's own prefix needs the permission for its taken items, and copies them"
+stop mirror
+for name in a b; do as_root "$name" tsetcd role grant-permission mirror --prefix readwrite mails/; done
+as_root a tsetcd role grant-permission mirror --prefix readwrite __mails/
+QUEUE=mails worker a "await jobs.enqueue('taken'); await take();"
+PREFIX=mails/ mirror PRIMARY
+mirror_refuses __mails/taken/
+as_root b tsetcd role grant-permission mirror --prefix readwrite __mails/taken/
+PREFIX=mails/ mirror PRIMARY
+retry 'the comparison' grep 'in sync' "$work/mirror.log"
+at b tsetcd get __mails/taken/ --prefix --print-value-only | grep -x taken || fail 'the standby lacks the taken item'
 
 step 'a worker takes a job, which the mirror of app/ covers'
 for name in a b; do as_root "$name" tsetcd role grant-permission mirror --prefix readwrite ''; done

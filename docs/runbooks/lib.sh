@@ -185,12 +185,12 @@ at() {
   ETCDCTL_ENDPOINTS=${client[$name]} "$@"
 }
 
-# retry WHAT COMMAND…: repeats the command until it succeeds, for at most three minutes.
+# retry WHAT COMMAND…: repeats the command until it succeeds. After three minutes, shows its last output and fails.
 retry() {
   local what=$1 end=$((SECONDS + 180))
   shift
-  until "$@" >/dev/null 2>&1; do
-    [ "$SECONDS" -lt "$end" ] || fail "waited three minutes for $what"
+  until "$@" >"$work/attempt" 2>&1; do
+    [ "$SECONDS" -lt "$end" ] || { tail -n 5 "$work/attempt" >&2; fail "waited three minutes for $what"; }
     sleep 0.2
   done
 }

@@ -30,11 +30,14 @@ export function writeInventory(out, files) {
 function readPackage(dir) {
   const { name, version, license } = JSON.parse(readFileSync(join(dir, 'package.json'), 'utf8'));
   const files = readdirSync(dir).filter((f) => /^(licen[cs]e|copying|notice)/i.test(f));
+  // Some of AWS's packages lack the text of their licence, which is the same as ours.
+  const paths =
+    files.length === 0 && license === manifest.license ? [join(top, 'LICENSE')] : files.map((f) => join(dir, f));
   return {
     name,
     version,
     license,
-    licenceText: files.map((f) => readFileSync(join(dir, f), 'utf8').trim()).join('\n\n'),
+    licenceText: paths.map((path) => readFileSync(path, 'utf8').trim()).join('\n\n'),
   };
 }
 

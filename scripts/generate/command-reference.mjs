@@ -1,7 +1,7 @@
 // Renders docs/commands from the declarations that also produce `--help`. man-pages.mjs bundles and runs it.
 import { allGlobalFlags } from '../../src/commands/cli/flags/globals.ts';
 import { confirmationFlags } from '../../src/commands/cli/terminal/confirm.ts';
-import { listCoreFirst } from '../../src/commands/cli/help.ts';
+import { formatPlaceholder, listCoreFirst } from '../../src/commands/cli/help.ts';
 import { clientRootCommand } from '../../src/commands/client-commands.ts';
 import { memberExamples, sentence, serverAbout } from '../../src/commands/man.ts';
 import { etcdutlGlobalFlags, etcdutlRootCommand } from '../../src/commands/util-commands.ts';
@@ -27,7 +27,7 @@ function table(titles, rows) {
 function flagTable(flags, required = []) {
   const rows = visible(flags).map((flag) => {
     const short = flag.short === undefined ? '' : `-${flag.short}, `;
-    const value = flag.type === 'bool' ? '' : ` <${flag.value ?? flag.type}>`;
+    const value = flag.type === 'bool' ? '' : ` <${formatPlaceholder(flag)}>`;
     const fallback = required.includes(flag.name) ? 'required' : code(flag.default);
     return [code(`${short}--${flag.name}${value}`) + mark(flag), fallback, prose(flag.usage)];
   });

@@ -1,6 +1,6 @@
 // Part of `npm run docs`: generates man/*.1 and docs/commands from the command tree, which is also the source of
-// `--help`. Also lists the man pages in package.json, since npm installs only listed pages, and the commands' summaries.
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+// `--help`. Also writes the commands' summaries.
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import '../../test/support/register-type-stripping.mjs';
@@ -35,8 +35,4 @@ import type { CommandSpec } from './cli/spec.ts';
 
 export const commandSummaries: readonly CommandSpec[] = [${summaries.join()}];`;
   writeFileSync(join(top, 'src/commands/command-summaries.ts'), await formatTypeScript(source));
-  const manifest = join(top, 'package.json');
-  const content = JSON.parse(readFileSync(manifest, 'utf8'));
-  content.man = [...pages.man.keys()].sort().map((name) => `man/${name}`);
-  writeFileSync(manifest, `${JSON.stringify(content, undefined, 2)}\n`);
 }

@@ -4,8 +4,8 @@ import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path';
 import { top } from './project.mjs';
 
-/** The commit of version 0.10.0. */
-export const lastRelease = '5ef0b2cd';
+/** The commit of version 0.11.0. */
+export const lastRelease = 'e3b3a98b';
 export const releasesDir = join(top, '.cache/releases');
 
 const run = (cwd, program, ...args) => execFileSync(program, args, { cwd, stdio: ['ignore', 2, 2] });

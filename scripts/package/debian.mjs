@@ -54,7 +54,7 @@ if [ "$1" = remove ] && [ -d /run/systemd/system ]; then deb-systemd-invoke stop
 set -e
 if [ "$1" = remove ] && [ -d /run/systemd/system ]; then systemctl --system daemon-reload >/dev/null || true; fi
 if [ "$1" = purge ]; then
-  if [ -x /usr/bin/deb-systemd-helper ]; then deb-systemd-helper purge tsetcd.service >/dev/null || true; fi
+  if command -v deb-systemd-helper >/dev/null; then deb-systemd-helper purge tsetcd.service >/dev/null || true; fi
   if [ -d /var/lib/tsetcd ] && ! rmdir /var/lib/tsetcd 2>/dev/null; then
     echo 'The data in /var/lib/tsetcd stays; remove it yourself when nobody needs it.' >&2
   elif getent passwd tsetcd >/dev/null && command -v deluser >/dev/null; then
@@ -66,6 +66,35 @@ fi
 
 const architectures = { x64: 'amd64', arm64: 'arm64' };
 
+/** The field needs an address, and the project has none. Nobody can register this domain (RFC 2606). */
+const maintainer = 'The tsetcd project <tsetcd@tsetcd.invalid>';
+
+const lintianOverrides = `# The program contains Node's official binary, which is linked statically with its libraries.
+tsetcd: embedded-library * [usr/bin/tsetcd]
+`;
+
+/** Debian requires a changelog in its own format. */
+const formatChangelog = (version, seconds) => `tsetcd (${version}) unstable; urgency=medium
+
+  * See /usr/share/doc/tsetcd/CHANGELOG.md.
+
+ -- ${maintainer}  ${new Date(seconds * 1000).toUTCString().replace('GMT', '+0000')}
+`;
+
+/** Debian requires a reference to its own copy of the Apache License, in place of the terms. All notices stay. */
+const formatCopyright = (licences) =>
+  licences.replaceAll(
+    // The terms have 9,000 to 12,000 characters, by indentation. The bound keeps a partial copy from matching others.
+    /TERMS AND CONDITIONS FOR USE, REPRODUCTION, AND DISTRIBUTION.{8000,13000}?additional liability\.(\s+END OF TERMS AND CONDITIONS)?/gs,
+    'The terms are in /usr/share/common-licenses/Apache-2.0.',
+  );
+
+/** Compresses a file, or makes a link point to its compressed target. */
+const compress = ({ path, content, link }) =>
+  link === undefined
+    ? { path: `${path}.gz`, content: gzipSync(content, { level: 9 }) }
+    : { path: `${path}.gz`, link: `${link}.gz` };
+
 /** @param {import('./archives.mjs').Entry[]} files below \`usr/\` as in the tarball @returns its file name and content */
 export function debianPackage({ version, arch, files, configuration, licences, seconds }) {
   const etcd = ['etcd-server', 'etcd-client'].join(', ');
@@ -73,18 +102,17 @@ export function debianPackage({ version, arch, files, configuration, licences, s
     ...files
       // Debian has its own standard paths for these two files.
       .filter((f) => !/^share\/doc\/tsetcd\/(etcd\.conf\.yml|LICENSES\.txt)$/.test(f.path))
-      .map((f) =>
-        /\.1$/.test(f.path)
-          ? { path: `usr/${f.path}.gz`, content: gzipSync(f.content, { level: 9 }) }
-          : { ...f, path: `usr/${f.path}`.replace('zsh/site-functions', 'zsh/vendor-completions') },
-      ),
+      .map((f) => ({ ...f, path: `usr/${f.path}`.replace('zsh/site-functions', 'zsh/vendor-completions') }))
+      .map((f) => (f.path.endsWith('.1') ? compress(f) : f)),
     { path: 'etc/tsetcd/etcd.conf.yml', content: configuration },
-    { path: 'usr/share/doc/tsetcd/copyright', content: licences },
+    { path: 'usr/share/doc/tsetcd/copyright', content: formatCopyright(licences) },
+    compress({ path: 'usr/share/doc/tsetcd/changelog', content: formatChangelog(version, seconds) }),
+    { path: 'usr/share/lintian/overrides/tsetcd', content: lintianOverrides },
   ];
   const control = `Package: tsetcd
 Version: ${version}
 Architecture: ${architectures[arch]}
-Maintainer: The tsetcd project <tsetcd@localhost>
+Maintainer: ${maintainer}
 Installed-Size: ${Math.ceil(data.reduce((sum, f) => sum + Buffer.byteLength(f.content ?? ''), 0) / 1024)}
 Depends: adduser, libc6 (>= 2.28), libgcc-s1, libstdc++6 (>= 5.2)
 Pre-Depends: init-system-helpers (>= 1.54~)
@@ -95,7 +123,8 @@ Section: net
 Priority: optional
 Description: etcd 3.7 in TypeScript: server, control tool and offline tool
  A key-value store that keeps a cluster's state, with the API, command lines and
- log format of etcd. One program, also under the names etcd, etcdctl and etcdutl.
+ log format of etcd. One program, also under the names etcd, etcdctl and
+ etcdutl.
 `;
   const entry = ([path, content]) => ({ path: `./${path}`, content, mode: 0o755 });
   const about = [

@@ -1,6 +1,6 @@
 // The steps of `.ci/run`, in three stages. `check` is `npm run check` (lint, types, `npm test`, integration tests).
-// `system` has the shorter system tests. `packages` has the packages, the images, the compiled executable,
-// and three robustness scenarios.
+// `system` has the shorter system tests, and the signal matrix with another shell. `packages` has the packages, the
+// images, the compiled executable, and three robustness scenarios.
 // The arguments are the duration of the set-up in seconds, and a stage; by default, all run.
 import { exec } from 'node:child_process';
 import { finishSteps, runStep } from './steps.mjs';
@@ -32,7 +32,10 @@ if (isSelected('packages')) {
   // `npm pack` rebuilds dist/, in which some system tests keep files.
   results.push(...(await packaging));
 }
-if (isSelected('system')) results.push(await runStep('npm test --silent -- --system-short'));
+if (isSelected('system')) {
+  results.push(await runStep('npm test --silent -- --system-short'));
+  results.push(await runStep('node scripts/test/shells.mjs'));
+}
 if (isSelected('packages')) {
   results.push(await runStep('node scripts/test/compiled.mjs'));
   // Alone, since the suite requires a minimum request rate: crashes before a WAL write and in a compaction, and a kill.

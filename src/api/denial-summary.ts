@@ -31,6 +31,9 @@ export interface AdvisedGrant {
   readonly rangeEnd: string;
   /** Such as `the prefix "a/"`. */
   readonly range: string;
-  /** The role's other users, who get the permission too, as printable text: `bob, carol and 7 more`. Empty if none. */
+  /**
+   * The role's other users, who get the permission too, as printable text: `bob, carol and 7 more`. Only members of
+   * 0.11.0 advise a role that has any.
+   */
   readonly otherUsers: string;
 }

@@ -319,6 +319,12 @@ export const dataFilesMissingStatus: Status = {
   message: "etcdserver: the member's data files were removed or replaced; save a snapshot before any restart",
 };
 
+/** The refusal of `History.Raise` beside another program, with the code that such a program gives. Specific to tsetcd. */
+export const memberCannotRaise = (name: string): Status => ({
+  code: Code.Unimplemented,
+  message: `etcdserver: the member ${name} runs etcd or a release before 0.12.0`,
+});
+
 /** The refusal after which etcd's Go client repeats a write at its next endpoint. Source: `isSafeRetryMutableRPC`. */
 export const noConnectionStatus: Status = { code: Code.Unavailable, message: 'there is no connection available' };
 

@@ -43,5 +43,5 @@ export async function openBackupStorage(name: string, options: BackupStorageOpti
     import('./storage/s3/s3-storage.ts'),
     import('./storage/s3/s3-settings.ts'),
   ]);
-  return new S3Storage(name, resolveS3Settings(name, options.s3Endpoint, options.env), options.disk, options);
+  return new S3Storage(name, await resolveS3Settings(name, options.s3Endpoint, options.env), options.disk, options);
 }

@@ -303,8 +303,11 @@ export async function findBackupsWithoutManifest(
   for (const name of names) {
     const { backupId = '', kind } = parseBackupFileName(name) ?? {};
     if (kind !== 'db' || names.has(manifestFileName(backupId))) continue;
-    if (!names.has(heartbeatFileName(backupId)) || (await isBackupRunComplete(storage, heartbeatFileName(backupId))))
-      found.push(name);
+    const runFile = heartbeatFileName(backupId);
+    if (names.has(runFile) && !(await isBackupRunComplete(storage, runFile))) continue;
+    // The backup may have been finished during the listing, or since.
+    const manifest = await storage.stat(manifestFileName(backupId)).catch((error) => void describeStorageError(error));
+    if (manifest === undefined) found.push(name);
   }
   return found;
 }

@@ -121,21 +121,16 @@ async function isUpToDate({ client, status }: Member, timeoutMs: number): Promis
 async function* upToDateFirst(
   members: readonly Member[],
   timeoutMs: number,
-  reporter: Reporter,
 ): AsyncGenerator<Member & { readonly isSure: boolean }, void> {
   const doubtful: Member[] = [];
   for (const m of members)
     if (!m.isCorrupt && (await isUpToDate(m, timeoutMs))) yield { ...m, isSure: true };
     else doubtful.push(m);
-  for (const m of doubtful) {
-    reporter.log(`${m.endpoint}: ${describeSourceProblem(m)}`);
-    yield { ...m, isSure: false };
-  }
+  for (const m of doubtful) yield { ...m, isSure: false };
 }
 
 function describeSourceProblem({ isCorrupt, status }: Member): string {
-  if (isCorrupt)
-    return 'its data differs from that of other members (alarm CORRUPT), so its backup does not replace earlier ones';
+  if (isCorrupt) return 'its data differs from that of other members (alarm CORRUPT)';
   const why =
     status.leader === 0n ? 'it has no leader' : status.isLearner ? 'it is a learner' : 'it does not reach the leader';
   return `${why}, so the newest writes may be missing from its snapshot`;
@@ -164,6 +159,23 @@ export async function fetchClusterIdHex(cluster: ClusterAccess): Promise<string>
 }
 
 /**
+ * Returns the endpoint that a backup would try first, and logs why its snapshot may be unsound.
+ * @throws OperationError if no member responds, or the endpoints belong to several clusters
+ */
+export async function chooseSnapshotEndpoint(cluster: ClusterAccess, reporter: Reporter): Promise<string> {
+  const open: Client[] = [];
+  try {
+    for await (const member of upToDateFirst(await rankSnapshotSources(cluster, open), cluster.timeoutMs)) {
+      if (!member.isSure) reporter.log(`${member.endpoint}: ${describeSourceProblem(member)}`);
+      return member.endpoint;
+    }
+    throw new TypeError('no member');
+  } finally {
+    for (const client of open) client.close();
+  }
+}
+
+/**
  * Fetches a snapshot, or the changes since a full backup.
  * @param marker  the id of the marker lease to grant afterwards, if any
  * @param findFullBackup  see `MakeBackupOptions.take`
@@ -180,11 +192,10 @@ export async function fetchSnapshotFromBestMember(
   try {
     const members = await rankSnapshotSources(cluster, open, stop);
     let left = members.length;
-    for await (const { endpoint, client, status, isSure, isCorrupt } of upToDateFirst(
-      members,
-      cluster.timeoutMs,
-      reporter,
-    ))
+    for await (const member of upToDateFirst(members, cluster.timeoutMs)) {
+      const { endpoint, client, status, isSure, isCorrupt } = member;
+      const consequence = isCorrupt ? ', so its backup does not replace earlier ones' : '';
+      if (!isSure) reporter.log(`${endpoint}: ${describeSourceProblem(member)}${consequence}`);
       try {
         left--;
         const clusterId = idText(status.header?.clusterId);
@@ -219,6 +230,7 @@ export async function fetchSnapshotFromBestMember(
         reporter.log(`${endpoint}: ${formatRpcError(error)}; trying another member`);
         restart();
       }
+    }
     throw new TypeError('no member');
   } finally {
     for (const client of open) client.close();

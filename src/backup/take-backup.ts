@@ -125,7 +125,7 @@ export async function makeBackup(options: MakeBackupOptions): Promise<BackupResu
   const notes: string[] = [];
   const report = (line: string): number => notes.push(line);
   let stage: StagedFile | undefined;
-  let left = false;
+  let hasLeftovers = false;
   let mayBeSeen = false;
   try {
     const now = await hold.begin();
@@ -201,7 +201,7 @@ export async function makeBackup(options: MakeBackupOptions): Promise<BackupResu
     };
   } catch (error) {
     // If something cannot be removed now, a later backup job removes it.
-    const failed = (): boolean => (left = true);
+    const failed = (): boolean => (hasLeftovers = true);
     // Another machine may have seen the manifest and already removed earlier backups. So keep this backup unless its
     // manifest is certainly not in the storage.
     const stays =
@@ -214,7 +214,7 @@ export async function makeBackup(options: MakeBackupOptions): Promise<BackupResu
     }
     throw error;
   } finally {
-    await hold.end(left).catch(() => undefined);
+    await hold.end(hasLeftovers).catch(() => undefined);
   }
 }
 

@@ -11,8 +11,8 @@ const pauseMsMax = 200;
 /** With these pauses, a caller gives up after more than a minute. */
 export const additionAttemptsMax = 1000;
 
-/** A final newline is allowed, since `echo 5 | tsetcd put KEY` stores one. */
-const integerPattern = /^-?\d{1,19}\n?$/;
+/** Whitespace is allowed, since `echo` adds a line end, and some `wc` pad their count. */
+const integerPattern = /^[ \t]*-?\d{1,19}[ \t\r\n]*$/;
 
 export interface Addition {
   readonly sum: bigint;

@@ -243,10 +243,10 @@ export async function readKeyHistory(client: Client, key: Uint8Array, options: K
       : await readKeyChanges(client, key, { ...options, from, to: from > last ? to : last });
     if (typeof found !== 'number') {
       if (compacted === 0) return { ...found, compacted };
-      const left = await client.call(KV.range, { key, revision: compacted }, { timeoutMs, signal });
+      const atCompaction = await client.call(KV.range, { key, revision: compacted }, { timeoutMs, signal });
       const before = found.more
         ? []
-        : left.kvs.filter((kv) => kv.modRevision < from).map((kv) => ({ kv, deleted: false }));
+        : atCompaction.kvs.filter((kv) => kv.modRevision < from).map((kv) => ({ kv, deleted: false }));
       return { changes: [...before, ...found.changes], compacted, more: found.more };
     }
     compacted = found;

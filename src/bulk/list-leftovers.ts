@@ -1,6 +1,7 @@
 /** Finds the stored items of a list that its file no longer has. Without a prune, they would remain in effect. */
 import { KV } from '../api/gen/methods.ts';
 import { bytesToLatin1, latin1ToBytes } from '../base/bytes.ts';
+import { OperationError } from '../base/operation-error.ts';
 import { quoteIfUnprintable } from '../base/text/quote.ts';
 import { findListName } from './formats/layers.ts';
 import type { FileKeyValue } from './formats/records.ts';
@@ -8,9 +9,17 @@ import { addLeases } from './key-leases.ts';
 import { findSkipReason } from './skipped-keys.ts';
 import { findEtcdErrorName, type RpcCaller, TxnSplitter, toOptionalCaller } from './txn-splitter.ts';
 
-const warningsMax = 20;
+/** How many lists an error names. */
+const listedMax = 20;
 /** How many keys are read beyond those that a list should have. */
 const extraKeysMax = 100;
+
+export interface LeftoverOptions {
+  /** Whether another part of the plan writes or deletes a key. */
+  readonly isHandled?: (key: Uint8Array) => boolean;
+  /** By default the newest. */
+  readonly revision?: number;
+}
 
 export class ListLeftovers {
   /** The keys of each list in the files, by the list's prefix. */
@@ -27,19 +36,20 @@ export class ListLeftovers {
   }
 
   /**
-   * Returns a message for each list with leftovers. Lists that the user may not read as a range are skipped.
-   * @param isHandled  whether another part of the plan writes or deletes a key
+   * Lists that the user may not read as a range are skipped.
+   * @throws OperationError if a list has leftovers
    */
-  async check(caller: RpcCaller, isHandled: (key: Uint8Array) => boolean = () => false): Promise<string[]> {
-    const warnings: string[] = [];
+  async check(caller: RpcCaller, { isHandled = () => false, revision = 0 }: LeftoverOptions = {}): Promise<void> {
+    const messages: string[] = [];
     await new TxnSplitter().each([...this.#lists], async (lists) => {
-      if (warnings.length >= warningsMax) return;
+      if (messages.length >= listedMax) return;
       // The colon follows the digits in byte order.
       const success = lists.map(([prefix, { size }]) => ({
         requestRange: {
           key: latin1ToBytes(`${prefix}0`),
           rangeEnd: latin1ToBytes(`${prefix}:`),
           keysOnly: true,
+          revision,
           limit: size + extraKeysMax,
         },
       }));
@@ -51,17 +61,25 @@ export class ListLeftovers {
       for (const [i, [prefix, keys]] of lists.entries()) {
         const isLeftOver = (name: string): boolean => !keys.has(name) && /^\d+(\/|$)/.test(name.slice(prefix.length));
         const kvs = found?.responses[i]?.responseRange?.kvs ?? [];
-        const left = await addLeases(caller, kvs, ({ key }) => isLeftOver(bytesToLatin1(key)) && !isHandled(key));
+        const left = await addLeases(
+          caller,
+          kvs,
+          ({ key }) => isLeftOver(bytesToLatin1(key)) && !isHandled(key),
+          revision,
+        );
         // A prune would not delete these either.
         const [first, second] = left.filter(
           (kv) => findSkipReason({ key: kv.key, stored: [kv] }, { prefix: undefined }) === undefined,
         );
         if (first !== undefined)
-          warnings.push(
-            `${quoteIfUnprintable(first.key)} is no longer in its list, but would stay${second === undefined ? '' : ', as would further keys of that list'}; \`apply --prune\` deletes leftover items`,
+          messages.push(
+            `${quoteIfUnprintable(first.key)} is no longer in its list, but would stay${second === undefined ? '' : ', as would further keys of that list'}; delete leftover items first, or use \`apply --prune\``,
           );
       }
     });
-    return warnings.slice(0, warningsMax);
+    if (messages.length > 0)
+      throw new OperationError('usage', `nothing was written: ${messages.slice(0, listedMax).join('\n')}`, {
+        reason: 'leftoverListItems',
+      });
   }
 }

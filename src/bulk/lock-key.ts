@@ -76,19 +76,17 @@ export const isSharedLockKey = (key: Uint8Array): boolean =>
   [permitKey, readWriteKey].some((pattern) => pattern.test(bytesToLatin1(key)));
 
 /**
- * How many keys at the front of a lock's queue hold it; undefined if a semaphore's limit is unknown.
+ * How many keys at the front of a lock's queue hold it.
  * @param queue  oldest first
  */
-export function countLockHolders(queue: readonly Uint8Array[]): number | undefined {
+export function countLockHolders(queue: readonly Uint8Array[]): number {
   const names = queue.map((key) => bytesToLatin1(key));
   const firstNonReader = names.findIndex((name) => readWriteKey.exec(name)?.[1] !== 'read');
   if (firstNonReader !== 0) return firstNonReader < 0 ? names.length : firstNonReader;
-  const limits = names.map(parseHolderLimit);
-  let smallest = limits.find((limit) => limit !== undefined);
-  if (smallest === undefined) return undefined;
+  let smallest = Infinity;
   // Each client obeys the smallest limit among itself and those ahead of it.
-  for (const [ahead, limit] of limits.entries()) {
-    smallest = Math.min(smallest, limit ?? smallest);
+  for (const [ahead, name] of names.entries()) {
+    smallest = Math.min(smallest, parseHolderLimit(name));
     if (ahead >= smallest) return ahead;
   }
   return names.length;

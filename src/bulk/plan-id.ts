@@ -1,29 +1,47 @@
-/** Identifies a plan, so that a command can carry out the plan of an earlier dry run, or nothing. */
+/**
+ * Identifies a plan, so that a command can carry out the plan of an earlier dry run, or nothing. The first half of an ID
+ * stands for the goal, and the second for the changes that lead there. A plan that has been applied leaves no changes,
+ * so its goal alone shows that it is the reviewed one.
+ */
 import { createHash } from 'node:crypto';
 import { KV } from '../api/gen/methods.ts';
+import { utf8Bytes } from '../base/bytes.ts';
+import type { KeySelection } from './key-selection.ts';
 import type { PlannedChange } from './planned-change.ts';
 
-/** 64 bits: the ID guards against accidents, and people copy it. */
-const idDigits = 16;
+/** 32 bits for each half: the ID guards against accidents, and people copy it. */
+const halfDigits = 8;
 
-/** Hashes the namespace, and each change's guards and operations. Keys that the plan leaves alone do not count. */
-export class PlanIdHasher {
-  readonly #hash = createHash('sha256');
+export interface PlanGoal {
+  readonly namespace: Uint8Array;
+  /** Sorted by key. */
+  readonly wanted: readonly Record<'key' | 'value', Uint8Array>[];
+  /** Sorted. */
+  readonly pruned: KeySelection;
+  readonly includeLeased: boolean;
+}
 
-  constructor(namespace: Uint8Array) {
-    this.#append(namespace);
-  }
+export const isPlanId = (text: string): boolean => text.length === 2 * halfDigits && /^[0-9a-f]+$/.test(text);
 
-  add({ compare, operations }: PlannedChange): void {
-    this.#append(KV.txn.request.encode({ compare, success: operations }));
-  }
+/** Covers the goal, and each change's guards and operations. Stored keys that the plan leaves alone do not count. */
+export const computePlanId = (goal: PlanGoal, batches: Iterable<readonly PlannedChange[]>): string =>
+  hashParts(encodeGoal(goal)) + hashParts(encodeChanges(batches));
 
-  /** Call it once, after the last change. */
-  finish(): string {
-    return this.#hash.digest('hex').slice(0, idDigits);
-  }
+export const haveSameGoal = (id: string, other: string): boolean => id.startsWith(other.slice(0, halfDigits));
 
-  #append(bytes: Uint8Array): void {
-    this.#hash.update(`${bytes.length}:`).update(bytes);
-  }
+function* encodeGoal({ namespace, wanted, pruned, includeLeased }: PlanGoal): Generator<Uint8Array, void> {
+  const { prefixes, except } = pruned;
+  yield* [utf8Bytes(`${prefixes.length} ${except.length} ${includeLeased}`), namespace, ...prefixes, ...except];
+  for (const { key, value } of wanted) yield* [key, value];
+}
+
+function* encodeChanges(batches: Iterable<readonly PlannedChange[]>): Generator<Uint8Array, void> {
+  for (const batch of batches)
+    for (const { compare, operations } of batch) yield KV.txn.request.encode({ compare, success: operations });
+}
+
+function hashParts(parts: Iterable<Uint8Array>): string {
+  const hash = createHash('sha256');
+  for (const bytes of parts) hash.update(`${bytes.length}:`).update(bytes);
+  return hash.digest('hex').slice(0, halfDigits);
 }

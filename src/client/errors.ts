@@ -58,6 +58,9 @@ export class EtcdError extends RpcError {
   }
 }
 
+/** etcd 3.5 and earlier deny a maintenance call with this internal text, and the code Unknown. */
+export const oldDenialText = 'auth: permission denied';
+
 const byText = new Map(Object.entries(errors).map(([name, s]) => [`${s.code} ${s.message}`, name as ErrorName]));
 
 const byMessage = new Map(Object.entries(errors).map(([name, { message }]) => [message, name as ErrorName]));
@@ -69,6 +72,7 @@ const byMessage = new Map(Object.entries(errors).map(([name, { message }]) => [m
 export function etcdErrorName({ code, message }: Status): ErrorName | 'unknown' {
   if (message === damagedRowAfterWrite.message) return 'damagedRow';
   if (message === memberWasDamagedCurably.message) return 'memberWasDamaged';
+  if (message === oldDenialText) return 'permissionDenied';
   return byText.get(`${code} ${message}`) ?? (code === Code.Unknown ? byMessage.get(message) : undefined) ?? 'unknown';
 }
 
@@ -180,4 +184,9 @@ export class LeaseExpiredError extends Error {
   /** Always `leaseExpired`. */
   readonly reason = 'leaseExpired';
   override readonly name = 'LeaseExpiredError';
+}
+
+/** A `catch` handler for a call whose failure only means that there is no answer. Other errors are bugs, and pass. */
+export function ignoreRpcError(error: unknown): undefined {
+  if (!(error instanceof RpcError)) throw error;
 }

@@ -8,11 +8,11 @@
  */
 import { requireSupportedNode } from '../host/platform/runtime.ts';
 import { Client } from './client.ts';
-import { type OptionSchema, validateOptions, checkOptionNames } from './known-options.ts';
+import { type OptionSchema, validateOptions, checkOptionNames, checkOptions } from './known-options.ts';
 import { resolveChannelTls, clientOptionSchema, type ClientOptions, type ConnectOptions } from './options.ts';
 import { type ClusterHealth, type HealthOptions, checkCluster } from './health/cluster-check.ts';
 import { chooseTransport } from './transports.ts';
-import { checkArgumentCount, usableOptions } from './checks/ignored-arguments.ts';
+import { checkArgumentCount } from './checks/ignored-arguments.ts';
 
 /** The default client port. */
 const defaultPort = 2379;
@@ -63,7 +63,7 @@ export function clusterHealth(
   options: ConnectOptions | string | readonly string[] = {},
   more: HealthOptions = {},
 ): Promise<ClusterHealth> {
-  more = usableOptions(more, arguments, 1, 'clusterHealth(endpoints, { timeoutMs })');
+  more = checkOptions(more, arguments, 1, 'clusterHealth(endpoints, { timeoutMs })');
   checkOptionNames(more, healthOptionSchema, 'clusterHealth({ endpoints, tls }, { timeoutMs })');
   return checkCluster(resolveClientOptions(options), more);
 }
@@ -94,7 +94,7 @@ function normalizeConnectOptions(given: ConnectOptions | string | readonly strin
   if (typeof given === 'string' || Array.isArray(given)) return { endpoints: given as string | readonly string[] };
   if (given !== null && typeof given !== 'object')
     throw new TypeError(`connect takes endpoints or options, not a ${typeof given}`);
-  return usableOptions((given as ConnectOptions | null) ?? {}, [given], 0, 'connect({ endpoints })');
+  return checkOptions((given as ConnectOptions | null) ?? {}, [given], 0, 'connect({ endpoints })');
 }
 
 export { Client } from './client.ts';

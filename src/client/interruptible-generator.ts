@@ -8,11 +8,11 @@ export function interruptibleGenerator<T>(
   signal: AbortSignal | undefined,
   make: (signal: AbortSignal) => AsyncGenerator<T, void, void>,
 ): AsyncGenerator<T, void, void> {
-  const left = new AbortController();
-  const both = combineAbortSignals(signal, left.signal);
+  const returned = new AbortController();
+  const both = combineAbortSignals(signal, returned.signal);
   const inner = make(both.signal);
   const leave = (): Promise<IteratorResult<T, void>> => {
-    left.abort();
+    returned.abort();
     both.release();
     return inner.return();
   };

@@ -4,7 +4,7 @@
  */
 import { editDistance } from '../base/text/edit-distance.ts';
 import type { CallOptions } from '../wire/channel.ts';
-import { ignoredError } from './checks/ignored-arguments.ts';
+import { ignoredError, checkArgumentCount, refuseArgument } from './checks/ignored-arguments.ts';
 import { describeType, typeTag } from './checks/type-names.ts';
 
 /** The type that an option must have. `true`: anything but a promise or a Map. `any`: not checked here. */
@@ -38,20 +38,54 @@ const optionAliases: Readonly<Record<string, string>> = {
 };
 
 /**
- * @param what  the function that has these options, such as `get` or `connect`
+ * Checks the arguments of a function whose last parameter, at `index`, takes options.
+ * @param form  an example of the right call, such as `client.get(key, { prefix })`
+ * @param known  the function's options, unless the code that uses them validates them
+ * @returns the options, or none in place of `false` or a callback's index
+ * @throws TypeError
+ */
+export function checkOptions<T extends object>(
+  options: T,
+  args: ArrayLike<unknown>,
+  index: number,
+  form: string,
+  known?: KnownNames,
+): T {
+  if (options?.constructor === Object || !isIgnoredAsOptions(options)) {
+    checkArgumentCount(args, index + 1, form);
+    if (known !== undefined) validateOptions(options, known, form);
+    return options;
+  }
+  // `condition && { … }` is a common way to pass no options.
+  if ([false, 0n].includes(options as never)) checkArgumentCount(args, index + 1, form);
+  else refuseArgument(args, index, form);
+  return {} as T;
+}
+
+/** Whether a value has no options, although `validateOptions` lets it pass. */
+function isIgnoredAsOptions(value: unknown): boolean {
+  if (typeof value !== 'object') return typeof value !== 'string' && typeof value !== 'function';
+  for (const _ in value) return false;
+  return value !== null && typeTag(value) !== 'Object';
+}
+
+const nameFunction = (what: string): string => /(\w+)\(/.exec(what)?.[1] ?? what;
+
+/**
+ * @param what  the function that has these options, such as `get`, or an example of its call
  * @throws TypeError that names the wrong option and the likely intended one, or the expected type
  */
 export function validateOptions(options: object, known: KnownNames, what: string): void {
   // A number is accepted in place of options, since `keys.map(getText)` passes the index as the second argument.
   if (options === null || typeof options === 'string' || typeof options === 'function')
     throw new TypeError(
-      `the options of ${what} must be an object, not ${options === null ? 'null' : `a ${typeof options}`}`,
+      `the options of ${nameFunction(what)} must be an object, not ${options === null ? 'null' : `a ${typeof options}`}`,
     );
   for (const name in options) {
     const value = (options as Record<string, unknown>)[name];
     if (value === undefined) continue;
     if (!Object.hasOwn(known, name))
-      throw new TypeError(`${what} has no option ${JSON.stringify(name)}${hint(name, known)}`);
+      throw new TypeError(`${nameFunction(what)} has no option ${JSON.stringify(name)}${hint(name, known)}`);
     const kind = known[name];
     if (kind === true && typeof value === 'object' && ['Promise', 'Map'].includes(typeTag(value)))
       throw ignoredError(

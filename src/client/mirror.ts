@@ -3,11 +3,11 @@ import type { RangeResponse } from '../api/gen/etcdserverpb.ts';
 import { prefixEnd } from '../base/bytes.ts';
 import { toBytes, type Bytes } from './arguments.ts';
 import { checkClient, type Client } from './client.ts';
-import { validateOptions, type OptionSchema } from './known-options.ts';
+import { validateOptions, type OptionSchema, checkOptions } from './known-options.ts';
 import type { Watcher } from './watcher.ts';
 import { readPages } from './pages.ts';
 import type { StorePosition } from './watch-continuity.ts';
-import { checkArgumentCount, usableOptions } from './checks/ignored-arguments.ts';
+import { checkArgumentCount } from './checks/ignored-arguments.ts';
 
 /** The options of a `Syncer`. */
 export interface SyncerOptions {
@@ -35,7 +35,7 @@ export class Syncer {
   #base: StorePosition | undefined;
 
   constructor(client: Client, options: SyncerOptions = {}) {
-    options = usableOptions(options, arguments, 1, 'new Syncer(client, { prefix, revision })');
+    options = checkOptions(options, arguments, 1, 'new Syncer(client, { prefix, revision })');
     checkClient(client, 'a Syncer');
     validateOptions(options, syncerOptions, 'Syncer');
     this.#client = client;

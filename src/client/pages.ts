@@ -21,6 +21,9 @@ const reducedPageBytesMin = 16 * 1024;
 /** The keys of a page that failed are read in at least this many pages. */
 const failedPageParts = 16;
 
+/** Memory that a decoded and printed pair takes in addition to its key and value, bytes. Measured: 300 to 1,400. */
+const keyValueOverheadBytes = 600;
+
 export interface KeyRange {
   readonly key: Uint8Array;
   readonly rangeEnd: Uint8Array;
@@ -102,3 +105,7 @@ function mayBeTooLarge(error: unknown): boolean {
 
 export const totalKeyValueBytes = (kvs: readonly KeyValue[]): number =>
   kvs.reduce((sum, kv) => sum + kv.key.length + kv.value.length, 0);
+
+/** The memory of decoded pairs, in bytes. That of small pairs is many times their size. */
+export const estimateKeyValueMemory = (kvs: readonly KeyValue[]): number =>
+  totalKeyValueBytes(kvs) + kvs.length * keyValueOverheadBytes;

@@ -1,6 +1,6 @@
 /** Formats the errors of calls like etcdctl. */
 import { Code, RpcError, formatGrpcStatus } from '../api/status.ts';
-import { etcdErrorName } from './errors.ts';
+import { etcdErrorName, oldDenialText } from './errors.ts';
 
 /**
  * Errors that etcd's own client does not recognise by their text, so that etcdctl prints the whole
@@ -20,7 +20,7 @@ const untranslatedErrors = new Set([
 export function formatRpcError(error: unknown): string {
   if (!(error instanceof RpcError)) return error instanceof Error ? error.message : String(error);
   const reason = etcdErrorName(error.status);
-  if (reason !== 'unknown' && !untranslatedErrors.has(reason)) return error.message;
+  if (reason !== 'unknown' && !untranslatedErrors.has(reason) && error.message !== oldDenialText) return error.message;
   if (error.code === Code.DeadlineExceeded) return 'context deadline exceeded';
   return formatGrpcStatus(error);
 }

@@ -9,7 +9,7 @@ import * as rpc from '../api/gen/methods.ts';
 import type { MessageInit } from '../api/proto-io.ts';
 import type { CallOptions } from '../wire/channel.ts';
 import type { ClientTxnResponse } from './responses.ts';
-import { callOptionSchema, validateOptions } from './known-options.ts';
+import { callOptionSchema, checkOptions } from './known-options.ts';
 import type { CallLayer } from './layers/layer.ts';
 import {
   type Bytes,
@@ -28,7 +28,7 @@ import {
 } from './arguments.ts';
 import { formatJson } from './checks/json-values.ts';
 import { checkCondition, checkOperation } from './checks/request-checks.ts';
-import { checkArgumentCount, usableOptions } from './checks/ignored-arguments.ts';
+import { checkArgumentCount } from './checks/ignored-arguments.ts';
 
 /**
  * Builds the operations of a transaction, for `Txn.then` and `Txn.else`.
@@ -38,8 +38,7 @@ import { checkArgumentCount, usableOptions } from './checks/ignored-arguments.ts
 export const op = {
   /** Writes a key. */
   put(key: Bytes, value: Bytes, o: PutOptions = {}): MessageInit<RequestOp> {
-    o = usableOptions(o, arguments, 2, 'op.put(key, value, { lease })');
-    validateOptions(o, putOptions, 'put');
+    o = checkOptions(o, arguments, 2, 'op.put(key, value, { lease })', putOptions);
     if (o.ttl !== undefined) throw new TypeError('a put in a transaction takes a lease, not a ttl');
     return {
       requestPut: {
@@ -54,18 +53,17 @@ export const op = {
   },
   /** Writes a value as JSON. */
   putJson(key: Bytes, value: unknown, o: PutOptions = {}): MessageInit<RequestOp> {
-    o = usableOptions(o, arguments, 2, 'op.putJson(key, value, { lease })');
+    o = checkOptions(o, arguments, 2, 'op.putJson(key, value, { lease })');
     return op.put(key, formatJson(key, value, 'op.putJson'), o);
   },
   /** Reads a key or a range. The result is in `responses[n].responseRange`. */
   get(key: Bytes, o: GetOptions = {}): MessageInit<RequestOp> {
-    o = usableOptions(o, arguments, 1, 'op.get(key, { prefix })');
+    o = checkOptions(o, arguments, 1, 'op.get(key, { prefix })');
     return { requestRange: rangeRequest(key, o) };
   },
   /** Deletes a key or a range. */
   delete(key: Bytes, o: DeleteOptions = {}): MessageInit<RequestOp> {
-    o = usableOptions(o, arguments, 1, 'op.delete(key, { prefix })');
-    validateOptions(o, deleteOptions, 'delete');
+    o = checkOptions(o, arguments, 1, 'op.delete(key, { prefix })', deleteOptions);
     return { requestDeleteRange: { ...toRequestKeyRange(key, o), prevKv: o.prevKv } };
   },
   /** A nested transaction, with its own conditions. */
@@ -210,8 +208,7 @@ export class Txn {
    * each operation that ran.
    */
   commit(options: CallOptions = {}): Promise<ClientTxnResponse> {
-    options = usableOptions(options, arguments, 0, 'txn.commit({ timeoutMs })');
-    validateOptions(options, callOptionSchema, 'commit');
+    options = checkOptions(options, arguments, 0, 'txn.commit({ timeoutMs })', callOptionSchema);
     return this.#connection.call(rpc.KV.txn, this.request, options) as Promise<ClientTxnResponse>;
   }
 }

@@ -47,7 +47,7 @@ export const commandSummaries: readonly CommandSpec[] = [
   { name: 'rename', summary: 'Move keys to another prefix', group: 'Data management commands', tsetcdOnly: true },
   {
     name: 'rollback',
-    summary: 'Roll keys back to an earlier revision or time',
+    summary: 'Roll keys back to an earlier revision or time, or revert one change',
     group: 'Data management commands',
     tsetcdOnly: true,
   },

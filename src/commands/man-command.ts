@@ -1,6 +1,6 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { isatty } from 'node:tty';
+import { isTerminal } from './process/caller.ts';
 import { CommandError, ExitCode } from './process/exit.ts';
 import { writeStdout } from './process/output.ts';
 import { defineCommand } from './cli/spec.ts';
@@ -35,7 +35,8 @@ export const manCommand = defineCommand({
       throw new CommandError(ExitCode.BadArgs, `no manual page of "${inv.args.join(' ')}"`, { reason: 'noManualPage' });
     const { spawnSync } = process.getBuiltinModule('node:child_process');
     const shown =
-      isatty(1) && spawnSync('man', ['-l', '-'], { input: text, stdio: ['pipe', 'inherit', 'inherit'] }).status === 0;
+      isTerminal(1) &&
+      spawnSync('man', ['-l', '-'], { input: text, stdio: ['pipe', 'inherit', 'inherit'] }).status === 0;
     if (!shown) writeStdout(text);
   },
 });

@@ -6,7 +6,7 @@ import { featureGates, serverFlagTable } from '../server/config/flag-table.ts';
 import { serverHelpExamples } from '../server/config/usage.ts';
 import { envVariableForFlag } from './cli/flags/environment.ts';
 import { allGlobalFlags } from './cli/flags/globals.ts';
-import { exitCodeMeanings } from './cli/help.ts';
+import { exitCodeMeanings, formatPlaceholder } from './cli/help.ts';
 import type { CommandSpec, FlagSpec } from './cli/spec.ts';
 import { etcdutlGlobalFlags, etcdutlRootCommand } from './util-commands.ts';
 import { releaseVersion } from '../base/release.ts';
@@ -27,7 +27,7 @@ function formatProse(text: string): string {
 }
 
 function flagItem(flag: FlagSpec, variable: boolean): string {
-  const value = flag.type === 'bool' ? '' : `=\\fI${escapeRoff(flag.value ?? flag.type)}\\fR`;
+  const value = flag.type === 'bool' ? '' : `=\\fI${escapeRoff(formatPlaceholder(flag))}\\fR`;
   const short = flag.short === undefined ? '' : `\\fB\\-${flag.short}\\fR, `;
   const notes = [];
   if (flag.default !== undefined && flag.default !== 'false') notes.push(`Default: ${escapeRoff(flag.default)}.`);

@@ -1,4 +1,5 @@
 /** Access to the cluster with the permissions of one console user. */
+import { markRequired, optionalHeader } from '../api/optional-call.ts';
 import type { Client } from '../client/client.ts';
 import type { ClientOptions } from '../client/options.ts';
 import type { RpcCaller } from '../bulk/txn-splitter.ts';
@@ -60,11 +61,15 @@ export const effectiveUserName = ({ user, certified }: ClusterAccess): string =>
 /** Timeout of a call to the cluster, ms. Slow operations such as defragmentation have a longer one. */
 export const clusterCallTimeoutMs = 5_000;
 
-/** Names the console in the members' lists of their busiest clients. */
-export const consoleMetadata = { 'user-agent': 'tsetcd console' };
+/**
+ * Names the console in the members' lists of their busiest clients. Its calls are optional, since a page keeps reading
+ * for a moment after a role is revoked, and administrators see each other denial as a need of the user.
+ */
+export const consoleMetadata = { 'user-agent': 'tsetcd console', [optionalHeader]: 'true' };
 
+/** A caller for a change that the user has asked for. Members list its denials. */
 export const createCaller = ({ access, signal }: { access: ClusterAccess; signal?: AbortSignal }): RpcCaller => ({
   commandTimeoutMs: clusterCallTimeoutMs,
   call: (method, request, options) =>
-    access.client.call(method, request, { ...options, timeoutMs: clusterCallTimeoutMs, signal }),
+    access.client.call(method, request, markRequired({ ...options, timeoutMs: clusterCallTimeoutMs, signal })),
 });

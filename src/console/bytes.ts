@@ -10,6 +10,7 @@ import {
   utf8Bytes,
   utf8Text,
 } from '../base/bytes.ts';
+import { formatUnpaddedHexId } from '../base/text/hex-id.ts';
 import type { ConsoleErrorResponse, JsonBytes, JsonKeyValue, KeyMetadata, AccessRange } from './protocol.ts';
 
 /** The error for an invalid request. */
@@ -34,15 +35,17 @@ export function parseJsonBytes(value: unknown, what: string): Uint8Array {
   throw new BadRequest(`${what} is missing`);
 }
 
-export const idToHex = (id: bigint): string => id.toString(16);
+export const idToHex = formatUnpaddedHexId;
 
 /** @throws BadRequest */
 export function parseHexIdField(text: unknown, what: string): bigint {
-  if (typeof text !== 'string' || !/^-?[0-9a-f]{1,16}$/i.test(text))
+  if (typeof text !== 'string' || !/^[0-9a-f]{1,16}$/i.test(text))
     throw new BadRequest(`${what} is not a hexadecimal ID`);
-  // A client may choose a negative lease ID.
-  return text.startsWith('-') ? -BigInt(`0x${text.slice(1)}`) : BigInt(`0x${text}`);
+  return BigInt(`0x${text}`);
 }
+
+/** A lease ID is signed, and a client may choose a negative one. @throws BadRequest */
+export const parseLeaseIdField = (text: unknown): bigint => BigInt.asIntN(64, parseHexIdField(text, 'the lease'));
 
 /**
  * A key range in gRPC form: a single key if `rangeEnd` is empty, otherwise `[key, rangeEnd)`. A `rangeEnd` of one zero

@@ -3,7 +3,7 @@
  *
  *     planned → running → done ────────→ undoing → undone
  *                  ↓↑                     ↑  ↓↑
- *              interrupted ───────────────┘ undo-interrupted
+ *              interrupted ───────────────┘ undo-interrupted, partly-undone
  *
  * An undo recomputes the plan from the history and inverts it. The history may be compacted within minutes, so a job
  * also keeps its changes in memory until a page has received its outcome.
@@ -11,7 +11,7 @@
 import { bytesToLatin1, copyMessage } from '../base/bytes.ts';
 import type { ReversibleChange } from '../bulk/planned-change.ts';
 import type { WireRange } from './bytes.ts';
-import type { JobState, KeyBatchJobSummary } from './protocol.ts';
+import type { JobState, KeyBatchJobSummary, RecentChange } from './protocol.ts';
 
 /** Maximum number of jobs kept: in total, and per user. */
 const jobsMax = 1_000;
@@ -47,6 +47,7 @@ export class Job {
    */
   cursor = 0;
   done = 0;
+  unsure = 0;
   /** The job wrote nothing after this revision. Infinity until all its writes have been acknowledged. */
   lastRevision = Infinity;
   /** Whether the next page that this user opens offers to finish or undo the job. */
@@ -57,6 +58,11 @@ export class Job {
   readonly newLeases = new Map<bigint, bigint>();
   /** The revisions that were written while undoing this job. */
   readonly undoRevisions = new Set<number>();
+  /** The keys, in latin1, that the latest undo with an effect has skipped; undefined before such an undo. */
+  skippedByUndo: ReadonlySet<string> | undefined;
+  /** The only keys that a further undo may change, in latin1; undefined if it may change all. */
+  leftToUndo: ReadonlySet<string> | undefined;
+  notUndone: RecentChange['notUndone'];
   /** All changes that were sent, by key; undefined if they are not kept. */
   recorded: Map<string, ReversibleChange> | undefined = new Map();
   recordedBytes = 0;
@@ -81,16 +87,6 @@ export class Job {
     this.recorded = undefined;
     this.recordedBytes = 0;
   }
-}
-
-/**
- * Returns a job's state after an attempt to apply or undo it. `written` says whether the attempt wrote all of its
- * changes, possibly some, or definitely none.
- */
-export function stateAfterRun(before: JobState, isUndo: boolean, written: 'all' | 'some' | 'none'): JobState {
-  if (written === 'none') return before;
-  if (isUndo) return written === 'all' ? 'undone' : 'undo-interrupted';
-  return written === 'all' || before === 'done' ? 'done' : 'interrupted';
 }
 
 export class JobStore {

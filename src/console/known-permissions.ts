@@ -1,6 +1,6 @@
 /**
  * What each session's user may do, as last reported by the cluster. The console consults it before a call that the user
- * did not ask for, since a denied call appears in the administrator's list as a need of that user.
+ * did not ask for, since a denied call appears in the audit log.
  */
 import type { ClusterAccess } from './access.ts';
 import { parseWireRange, rangesCover, type WireRange } from './bytes.ts';

@@ -3,7 +3,10 @@
  * the same password and hash share one result, so that many clients can log in for the cost of one.
  */
 import type { Worker } from 'node:worker_threads';
+import type { Clock } from '../base/clock.ts';
+import { RealClock } from './real-clock.ts';
 import { startWorkerThread } from './start-worker.ts';
+import { VerifiedPasswords } from './verified-passwords.ts';
 
 /**
  * Maximum number of jobs in the queue and the worker; further ones are refused. With 60 ms for
@@ -30,14 +33,16 @@ type Done = (answer: PasswordJobResult) => void;
 export class PasswordWorker {
   readonly #waiting = new Map<number, Done>();
   readonly #comparing = new Map<string, ((failure: PasswordJobFailure | undefined, matches: boolean) => void)[]>();
+  readonly #verified: VerifiedPasswords;
   readonly #queueMax: number;
   #worker: Worker | undefined;
   #nextId = 1;
   #closed = false;
-  /** Number of answered and refused jobs since the start. */
-  readonly stats = { served: 0, refused: 0 };
+  /** Number of answered and refused jobs since the start. Of the answered ones, `remembered` needed no bcrypt. */
+  readonly stats = { served: 0, remembered: 0, refused: 0 };
 
-  constructor(options: { readonly queueMax?: number } = {}) {
+  constructor(options: { readonly queueMax?: number; readonly clock?: Pick<Clock, 'after'> } = {}) {
+    this.#verified = new VerifiedPasswords(options.clock ?? new RealClock());
     this.#queueMax = options.queueMax ?? passwordQueueMax;
   }
 
@@ -58,22 +63,36 @@ export class PasswordWorker {
       same.push(done);
       return;
     }
+    // While jobs are refused, the right password must be refused too. Otherwise each refusal would rule out a guess at
+    // no cost. A wrong password always waits for bcrypt.
+    if (this.#refusal === undefined && this.#verified.has(password, hash)) {
+      this.stats.served++;
+      this.stats.remembered++;
+      return queueMicrotask(() => done(undefined, true));
+    }
     const all = [done];
     this.#comparing.set(pair, all);
     this.#submit({ id: this.#nextId++, kind: 'compare', password, hash }, (a) => {
       this.#comparing.delete(pair);
+      if (a.matches) this.#verified.add(password, hash);
       for (const one of all) one(a.failure, a.matches);
     });
   }
 
   close(): void {
     this.#closed = true;
+    this.#verified.clear();
     void this.#worker?.terminate();
     this.#failPendingJobs();
   }
 
+  /** Why a new job would be refused. */
+  get #refusal(): PasswordJobFailure | undefined {
+    return this.#closed ? 'stopped' : this.#waiting.size >= this.#queueMax ? 'busy' : undefined;
+  }
+
   #submit(job: PasswordJob, done: Done): void {
-    const failure = this.#closed ? 'stopped' : this.#waiting.size >= this.#queueMax ? 'busy' : undefined;
+    const failure = this.#refusal;
     if (failure !== undefined) {
       this.stats.refused++;
       done({ id: job.id, failure, hash: '', matches: false });

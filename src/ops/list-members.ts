@@ -1,8 +1,8 @@
 import type { MemberListResponse } from '../api/gen/etcdserverpb.ts';
 import { Cluster } from '../api/gen/methods.ts';
-import { Code, RpcError } from '../api/status.ts';
-import { etcdErrorName } from '../client/errors.ts';
-import { isGrpcProxyMemberList } from '../client/health/member-list.ts';
+import { Code } from '../api/status.ts';
+import { etcdErrorName, ignoreRpcError } from '../client/errors.ts';
+import { isGrpcProxyMemberList, askForMembers } from '../client/health/member-list.ts';
 import { findRpcErrorCause } from '../bulk/txn-splitter.ts';
 import { OperationError } from '../base/operation-error.ts';
 import { type ClusterAccess, callCluster } from './cluster-access.ts';
@@ -22,7 +22,10 @@ export async function listMembers(cluster: ClusterAccess): Promise<MemberListRes
     if (cluster.isEtcdctl || endpoints.length < 2 || findRpcErrorCause(error)?.code !== Code.DeadlineExceeded)
       throw error;
     const answers = await Promise.all(
-      endpoints.map(async (endpoint) => ({ endpoint, list: await listMembersAt(cluster, endpoint) })),
+      endpoints.map(async (endpoint) => {
+        const asked = askForMembers(await cluster.connect(endpoint), true, { timeoutMs: cluster.timeoutMs });
+        return { endpoint, list: await asked.catch(ignoreRpcError) };
+      }),
     );
     const first = answers.find((a) => a.list !== undefined)?.list;
     if (first === undefined) throw error;
@@ -44,18 +47,6 @@ export async function listMembersRejectingProxy(cluster: ClusterAccess): Promise
     `a gRPC proxy answers at ${endpoints.join(', ')}, and does not list the real members: give the endpoints of members`,
     { reason: 'endpointIsProxy' },
   );
-}
-
-async function listMembersAt(cluster: ClusterAccess, endpoint: string): Promise<MemberListResponse | undefined> {
-  const client = await cluster.connect(endpoint);
-  try {
-    return await client.call(Cluster.memberList, { linearizable: true }, { timeoutMs: cluster.timeoutMs });
-  } catch (error) {
-    if (error instanceof RpcError) return undefined;
-    throw error;
-  } finally {
-    client.close();
-  }
 }
 
 /** Whether the queried member itself is unreachable. A rejection or a timeout does not show that. */

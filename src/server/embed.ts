@@ -9,7 +9,7 @@
  */
 import { resolve } from 'node:path';
 import { Client } from '../client/client.ts';
-import { validateOptions, type OptionSchema } from '../client/known-options.ts';
+import { type OptionSchema, checkOptions } from '../client/known-options.ts';
 import { MemoryDisk } from '../base/memory-disk.ts';
 import { type Log, silentLog } from '../base/log.ts';
 import { conserveAddressSpace } from '../host/address-space.ts';
@@ -25,7 +25,6 @@ import { buildEmbeddedConfig, embeddedServerOptions } from './start/embedded.ts'
 import type { Channel } from '../wire/channel.ts';
 import type { LogSink } from '../host/log/log-sink.ts';
 import type { RunningServer } from './server-types.ts';
-import { usableOptions } from '../client/checks/ignored-arguments.ts';
 
 /** The options of `startMember`. */
 export interface StartMemberOptions {
@@ -104,8 +103,7 @@ const knownOptions = {
  */
 export async function startMember(options: StartMemberOptions = {}): Promise<EmbeddedMember> {
   requireSupportedNode();
-  options = usableOptions(options, arguments, 0, 'startMember({ listen, dataDir })');
-  validateOptions(options, knownOptions, 'startMember');
+  options = checkOptions(options, arguments, 0, 'startMember({ listen, dataDir })', knownOptions);
   const { name = 'embedded', dataDir, flags } = options;
   const config = buildEmbeddedConfig({ name, url: listenUrl(options.listen), dataDir, flags });
 

@@ -24,10 +24,10 @@ export function withForwardSlashes(path: string): string {
 
 /** Creates a directory and its missing parents durably. @throws DiskError */
 export function makeDirsDurably(disk: Disk, path: string, mode: number): void {
-  const made: string[] = [];
-  for (let at = path; disk.stat(at) === undefined && parentDirPath(at) !== at; at = parentDirPath(at)) made.push(at);
+  const created: string[] = [];
+  for (let at = path; disk.stat(at) === undefined && parentDirPath(at) !== at; at = parentDirPath(at)) created.push(at);
   disk.mkdir(path, mode);
-  for (const dir of made) disk.syncDir(parentDirPath(dir));
+  for (const dir of created) disk.syncDir(parentDirPath(dir));
 }
 
 /** The first `bytesMax` bytes of a file, as text. @throws DiskError */

@@ -7,7 +7,7 @@ import type { RaftRequest } from '../api/proposal.ts';
 import { RpcError } from '../api/status.ts';
 import { yieldToEventLoop } from '../base/slicing/time-slices.ts';
 import { Client } from '../client/client.ts';
-import { validateOptions, type OptionSchema } from '../client/known-options.ts';
+import { validateOptions, type OptionSchema, checkOptions } from '../client/known-options.ts';
 import type { ClientOptions } from '../client/options.ts';
 import { conserveAddressSpace } from '../host/address-space.ts';
 import { requireSupportedNode } from '../host/platform/runtime.ts';
@@ -19,7 +19,7 @@ import { TestClusterMember } from './cluster-member.ts';
 import { TestLeaseClock } from './lease-clock.ts';
 import { TestMemberChannel } from './member-channel.ts';
 import { waitAtMost } from '../client/timers.ts';
-import { checkArgumentCount, usableOptions } from '../client/checks/ignored-arguments.ts';
+import { checkArgumentCount } from '../client/checks/ignored-arguments.ts';
 
 const membersMax = 9;
 /** Longest wait for the cluster to settle, ms. It takes milliseconds, unless the machine is overloaded. */
@@ -58,7 +58,7 @@ const knownOptions = {
  * @throws TypeError for invalid options, or the startup error of a member
  */
 export function startCluster(options: ClusterOptions = {}): Promise<TestCluster> {
-  if (typeof options === 'object') options = usableOptions(options, arguments, 0, 'startCluster({ members })');
+  if (typeof options === 'object') options = checkOptions(options, arguments, 0, 'startCluster({ members })');
   return TestCluster.start(options);
 }
 
@@ -159,7 +159,7 @@ export class TestCluster {
     > = {},
   ): Client {
     if (typeof options !== 'object') throw new TypeError("connect takes options: cluster.connect({ member: 'm1' })");
-    options = usableOptions(options, arguments, 0, 'cluster.connect({ member })');
+    options = checkOptions(options, arguments, 0, 'cluster.connect({ member })');
     this.#checkOpen();
     const { member: only, ...rest } = options;
     const connect: ClientOptions['connect'] = ({ text }) => {

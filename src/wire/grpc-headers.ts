@@ -77,6 +77,9 @@ export function isWebPageStatus({ message }: Status): boolean {
   return httpStatus < 500 && httpStatus !== 408 && httpStatus !== 429;
 }
 
+/** Whether a reverse proxy has refused a request for its size. */
+export const isContentTooLargeStatus = ({ message }: Status): boolean => message === `${httpStatusText}413`;
+
 /** Source: gRPC's http-grpc-status-mapping.md. */
 function httpStatusToGrpcCode(status: number): Code {
   switch (status) {

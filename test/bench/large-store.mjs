@@ -25,18 +25,34 @@ const pacedWritesPerSecond = 1000;
 /** @param count  scales an operation count down for quick runs */
 export const largeStore = (count) => ({ run: (cluster) => runRows(cluster, count(500_000)) });
 
+/** `npm run bench -- compaction`: only that row, with 200,000 keys, so that many rounds are practical. */
+export const compaction = (count) => ({
+  rounds: 5,
+  async run({ members: [member] }) {
+    for (const name of ['fill', 'rewrite']) await runStep(name, member, count(200_000));
+    await waitUntilIdle([member]);
+    return measure({ compaction: () => member }, () => compactHistory(member), member);
+  },
+});
+
+const runStep = (name, { endpoint }, keys) =>
+  tool('load', [
+    `--endpoints=${endpoint}`,
+    'large-store',
+    `-keys=${keys}`,
+    `-step=${name}`,
+    `-rate=${pacedWritesPerSecond}`,
+  ]);
+
+const findRevision = async (member) => (await member.status()).header.revision;
+const compactHistory = async (member) =>
+  member.ask('kv/compaction', { revision: await findRevision(member), physical: true });
+
 async function runRows(cluster, keys) {
   const [member] = cluster.members;
   const metrics = {};
   const row = async (name, work) => Object.assign(metrics, await measure({ [name]: () => member }, work, member));
-  const step = (name, { endpoint } = member) =>
-    tool('load', [
-      `--endpoints=${endpoint}`,
-      'large-store',
-      `-keys=${keys}`,
-      `-step=${name}`,
-      `-rate=${pacedWritesPerSecond}`,
-    ]);
+  const step = (name, on = member) => runStep(name, on, keys);
   const hashKV = async (revision) => (await member.ask('maintenance/hashkv', { revision })).hash;
 
   await row('fill', () => step('fill'));
@@ -50,9 +66,8 @@ async function runRows(cluster, keys) {
 
   // Overwrite half of the keys, so that the compaction has rows to remove throughout the store.
   await row('rewrite', () => step('rewrite'));
-  const findRevision = async () => (await member.status()).header.revision;
-  await row('compaction', async () => member.ask('kv/compaction', { revision: await findRevision(), physical: true }));
-  const revision = await findRevision();
+  await row('compaction', () => compactHistory(member));
+  const revision = await findRevision(member);
   const hash = await hashKV(revision);
   await row('defrag', () => member.ask('maintenance/defragment'));
   // The size of the WAL depends on when its files were last purged.

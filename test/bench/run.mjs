@@ -55,6 +55,7 @@ async function measure(name, workload, kind) {
     if (workload.warm) await workload.warm(members);
     const figures = await workload.run(members, {
       keys,
+      baselines,
       loads: flags.loads?.split(','),
       seconds: flags.seconds === undefined ? undefined : Number(flags.seconds),
     });
@@ -90,7 +91,7 @@ const isWanted = (name) =>
 for (const [name, workload] of Object.entries(workloads)) {
   if (!isWanted(name)) continue;
   const kinds = ['etcd', 'tsetcd', ...(workload.beside ? ['zookeeper'] : [])].filter(isKind);
-  kinds.push(...baselines.keys());
+  if (!workload.runsBaselines) kinds.push(...baselines.keys());
   if (kinds.includes('zookeeper') && !existsSync(jars)) {
     console.error(`${name}: no ZooKeeper: run node scripts/reference.mjs zookeeper (needs Java and Maven)`);
     continue;

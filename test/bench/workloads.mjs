@@ -6,14 +6,15 @@ import { sleep } from '../support/wait.mjs';
 import { authChanges } from './auth-change.mjs';
 import { breadth } from './breadth/breadth.mjs';
 import { catchUp } from './catch-up.mjs';
-import { choresWorkload } from './chores.mjs';
+import { choresWorkload } from './commands/chores.mjs';
 import { controlPlane } from './control-plane.mjs';
-import { largeStore } from './large-store.mjs';
+import { compaction, largeStore } from './large-store.mjs';
 import { libraryGets } from './library-gets.mjs';
 import { bench, etcdctl, last, median, ours, put, tool } from './loads.mjs';
 import { bin, commandFor, node, top } from './members.mjs';
 import { muchAtOnce } from './much-at-once.mjs';
 import { backupCatchUp } from './backup-catch-up.mjs';
+import { scriptWorkloads } from './commands/scripts.mjs';
 import { mirror } from './mirror.mjs';
 import { noisy } from './noisy.mjs';
 import { outages } from './outages/faults.mjs';
@@ -25,6 +26,7 @@ import { scale } from './scale.mjs';
 import { scheduler } from './scheduler.mjs';
 import { secure } from './secure.mjs';
 import { sidecars } from './sidecars.mjs';
+import { snapshotSave } from './snapshot-save.mjs';
 import { threeMembers } from './three-members.mjs';
 
 /** Measures one client's first 1,200 puts of 1 kB on a member that has just started, and again after 5,000 puts. */
@@ -199,12 +201,15 @@ export function workloadsFor(count) {
     ...authChanges(count),
     breadth: breadth(count),
     chores: choresWorkload(count),
+    ...scriptWorkloads,
     ...controlPlane(count),
     ...muchAtOnce(count),
     ...catchUp(count),
     ...peers(count),
     ...scale,
     'large-store': largeStore(count),
+    compaction: compaction(count),
+    'snapshot-save': snapshotSave(count),
     // Measures puts from 1,000 concurrent callers inside the member's own process, without a network.
     'in-process': {
       bare: true,

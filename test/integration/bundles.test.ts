@@ -49,6 +49,19 @@ linkChunks((name) => ((text += fs.readFileSync('dist/' + name)), bundle(name))).
     },
   );
 
+  it("load only its lines' commands for a piped shell", () => {
+    const script = `const { linkChunks, openDist } = require('./bin/load.cjs');
+const bundle = openDist(path.resolve('dist'));
+let text = '';
+linkChunks((name) => ((text += fs.readFileSync('dist/' + name)), bundle(name))).runProgram('tsetcd', ['shell'], {}).then((code) =>
+  console.error(JSON.stringify({ code, loaded: ['put', 'backup'].filter((name) => text.includes(name + 'Command=')) })));`;
+    const load = (input: string): unknown =>
+      JSON.parse(spawnSync(process.execPath, ['-e', script], { cwd: repoRoot, encoding: 'utf8', input }).stderr);
+    expect(load('# a comment\n\nput --help\nversion\nexit\n')).toEqual({ code: 0, loaded: ['put'] });
+    // An abbreviation may name any command.
+    expect(load('pu --help\n')).toEqual({ code: 0, loaded: ['put', 'backup'] });
+  });
+
   it('stay available to a running command after an upgrade has removed them', async () => {
     const { dir } = scratch();
     mkdirSync(join(dir, 'cli'));
@@ -164,6 +177,14 @@ describe('the files of one program', () => {
     const count = (names: string[], name: string): number => names.filter((other) => other === name).length;
     expect(defined).toContain('RpcError');
     expect(errorClasses.filter((name) => count(defined, name) > count(errorClasses, name))).toEqual([]);
+  });
+
+  it("contain AWS's SDK only in a file of its own, which is read on first use", () => {
+    const programs = ['member.cjs', 'client.cjs', 'server.cjs', 'lib/aws-sdk.cjs'].concat(
+      readdirSync(join(repoRoot, 'dist/cli')).map((name) => `cli/${name}`),
+    );
+    const withSdk = programs.filter((name) => name.endsWith('.cjs') && read(`dist/${name}`).includes('smithy.api#'));
+    expect(withSdk).toEqual(['lib/aws-sdk.cjs']);
   });
 
   it('contain the versions that package.json pins', () => {

@@ -443,7 +443,8 @@ export class SimPeers implements PeerTransport, RemoteClusterSource {
 
   versions(done: (versions: ReadonlyMap<MemberId, PeerVersion | undefined>) => void): void {
     this.#eachPeer<PeerVersion>(
-      (s, answer) => answer({ server: etcdServerVersion, cluster: s.member.cluster.version ?? 'not_decided' }),
+      (s, answer) =>
+        answer({ server: etcdServerVersion, cluster: s.member.cluster.version ?? 'not_decided', appliesRaise: true }),
       done,
     );
   }

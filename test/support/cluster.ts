@@ -4,6 +4,7 @@ import { connect, rpc, type Client } from '../../src/client/index.ts';
 import { atFileEnd } from './teardown.ts';
 import { freePorts, type MemberOptions, MemberProcess, scratch } from './member.ts';
 import { PeerNet } from './peer-net.ts';
+import { waitForStableLeader } from './net/stable-leader.ts';
 import { until } from './wait.mjs';
 
 export type ServerKind = 'tsetcd' | 'etcd';
@@ -32,6 +33,7 @@ export class ProcessCluster {
     this.net = options.network === true ? new PeerNet() : undefined;
   }
 
+  /** Resolves once all members agree on a leader, and know each other's names and client URLs. */
   static async start(options: ClusterOptions): Promise<ProcessCluster> {
     const cluster = new ProcessCluster(options);
     const ports = await freePorts(options.kinds.length * 2);
@@ -54,6 +56,7 @@ export class ProcessCluster {
     try {
       for (const m of cluster.members) m.spawn();
       for (const m of cluster.members) await m.ready();
+      await waitForStableLeader(cluster.members.map((m) => m.endpoint));
       if (net !== undefined) for (const m of cluster.members) net.registerId(m.options.name ?? '', await cluster.id(m));
     } catch (error) {
       await cluster.remove();

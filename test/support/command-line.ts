@@ -46,7 +46,7 @@ export interface CliResult extends RunResult {
 }
 
 type Stdin = typeof stdin;
-const methods = ['next', 'nextLine', 'rest', 'all', 'unread'] as const;
+const methods = ['next', 'nextLine', 'buffered', 'rest', 'all', 'unread'] as const;
 
 /** Replaces standard input by a fresh one, from which nothing was read yet. */
 export function resetStdin(): Stdin {

@@ -1,6 +1,12 @@
-/** Measures the memory and file descriptors of processes, and the disk usage of directories. */
+/** Measures the CPU time, memory and file descriptors of processes, and the disk usage of directories. */
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+
+/** The CPU time that this thread has used. Unlike wall time, it does not grow while other processes run. */
+export function readThreadCpuMs(): number {
+  const { user, system } = process.threadCpuUsage();
+  return (user + system) / 1000;
+}
 
 /** Returns the anonymous (`rssAnon`) and total (`vmRss`) resident memory of a process, in bytes. */
 export function readMemoryUsage(pid: number): { readonly rssAnon: number; readonly vmRss: number } {

@@ -45,11 +45,12 @@ export const RaftAttributes: ProtoCodec<RaftAttributes> = /* @__PURE__ */ create
 export interface Attributes {
   name: string;
   clientUrls: string[];
+  directoryId: string;
 }
 export const Attributes: ProtoCodec<Attributes> = /* @__PURE__ */ createProtoCodec<Attributes>({
   typeName: 'membershippb.Attributes',
   create() {
-    return { name: '', clientUrls: [] };
+    return { name: '', clientUrls: [], directoryId: '' };
   },
   write(m, w) {
     if (m.name !== undefined && m.name.length !== 0) {
@@ -61,6 +62,10 @@ export const Attributes: ProtoCodec<Attributes> = /* @__PURE__ */ createProtoCod
         w.varint32(18);
         w.string(e);
       }
+    if (m.directoryId !== undefined && m.directoryId.length !== 0) {
+      w.varint32(8002);
+      w.string(m.directoryId);
+    }
   },
   read(r, end) {
     const m = Attributes.create();
@@ -73,6 +78,9 @@ export const Attributes: ProtoCodec<Attributes> = /* @__PURE__ */ createProtoCod
           break;
         case 18:
           m.clientUrls.push(r.string());
+          break;
+        case 8002:
+          m.directoryId = r.string();
           break;
         default:
           r.skip(tag);

@@ -51,6 +51,7 @@ export const messageFields: Readonly<Record<string, readonly FieldRow[]>> = {
   'membershippb.Attributes': [
     [1, 'name', 'name', 'string', '', 0, ''],
     [2, 'client_urls', 'clientUrls', 'string', '', 1, ''],
+    [1000, 'directory_id', 'directoryId', 'string', '', 0, ''],
   ],
   'membershippb.Member': [
     [1, 'ID', 'ID', 'bigUint64', '', 0, ''],

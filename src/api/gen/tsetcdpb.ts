@@ -92,6 +92,71 @@ export const ChangesResponse: ProtoCodec<ChangesResponse> = /* @__PURE__ */ crea
   },
 });
 
+export interface RaiseRequest {
+  above: number;
+  dryRun: boolean;
+}
+export const RaiseRequest: ProtoCodec<RaiseRequest> = /* @__PURE__ */ createProtoCodec<RaiseRequest>({
+  typeName: 'tsetcdpb.RaiseRequest',
+  create() {
+    return { above: 0, dryRun: false };
+  },
+  write(m, w) {
+    if (m.above !== undefined && m.above !== 0) {
+      w.varint32(8);
+      w.int64(m.above);
+    }
+    if (m.dryRun === true) {
+      w.varint32(16);
+      w.varint32(m.dryRun ? 1 : 0);
+    }
+  },
+  read(r, end) {
+    const m = RaiseRequest.create();
+    r.enter();
+    while (r.pos < end) {
+      const tag = r.varint32();
+      switch (tag) {
+        case 8:
+          m.above = r.int64();
+          break;
+        case 16:
+          m.dryRun = r.bool();
+          break;
+        default:
+          r.skip(tag);
+      }
+    }
+    r.leave(r.pos, end);
+    return m;
+  },
+});
+
+export interface RaiseResponse {}
+export const RaiseResponse: ProtoCodec<RaiseResponse> = /* @__PURE__ */ createProtoCodec<RaiseResponse>({
+  typeName: 'tsetcdpb.RaiseResponse',
+  create() {
+    return {};
+  },
+  write(m, w) {
+    void m;
+    void w;
+  },
+  read(r, end) {
+    const m = RaiseResponse.create();
+    r.enter();
+    while (r.pos < end) {
+      const tag = r.varint32();
+      switch (tag) {
+        default:
+          r.skip(tag);
+      }
+    }
+    r.leave(r.pos, end);
+    return m;
+  },
+});
+
 export interface WrittenRequest {
   key: Uint8Array;
   revisions: number[];
@@ -726,6 +791,16 @@ export const History = {
     responseStream: false,
     httpPath: '',
   } as MethodDef<WrittenRequest, WrittenResponse>,
+  raise: {
+    path: '/tsetcdpb.History/Raise',
+    service: 'tsetcdpb.History',
+    name: 'Raise',
+    request: RaiseRequest,
+    response: RaiseResponse,
+    requestStream: false,
+    responseStream: false,
+    httpPath: '',
+  } as MethodDef<RaiseRequest, RaiseResponse>,
 } as const;
 
 export const Usage = {

@@ -340,8 +340,8 @@ export class SegmentWriter {
     const { storage, chainId, bases } = this.#options;
     let others: Pick<BackupChainState, 'bases' | 'sums'> = {};
     try {
-      const there = await storage.read(chainStateFileName(chainId));
-      if (there !== undefined) others = parseChainState(there, chainStateFileName(chainId));
+      const stored = await storage.read(chainStateFileName(chainId));
+      if (stored !== undefined) others = parseChainState(stored, chainStateFileName(chainId));
     } catch (error) {
       // Ignore an unreadable or corrupt state file, which will be overwritten. This call rethrows other errors.
       describeStorageError(error);

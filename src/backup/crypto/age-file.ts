@@ -10,7 +10,7 @@
  * nonce of a chunk is its number in eleven bytes, followed by 1 for the last chunk and 0 for
  * others.
  */
-import { Decrypter, Encrypter, identityToRecipient } from 'age-encryption';
+import { Decrypter, Encrypter, identityToRecipient, type Recipient } from 'age-encryption';
 import { hkdfSync, randomBytes } from 'node:crypto';
 import type { DiskFile } from '../../base/disk.ts';
 import { AgePassphraseIdentity, AgePassphraseRecipient } from './age-passphrase.ts';
@@ -109,12 +109,14 @@ export class AgeEncryption implements BackupEncryption {
     let fileKey: Uint8Array | undefined;
     for (const recipient of this.#recipients) encrypter.addRecipient(recipient);
     if (this.#passphrase !== undefined) encrypter.addRecipient(this.#passphrase);
-    encrypter.addRecipient({
+    // Only recipients see the file key. One more of our own would count as post-quantum, which rules out classic ones.
+    const own = encrypter as unknown as { recipients: readonly Recipient[] };
+    own.recipients = own.recipients.map((recipient) => ({
       wrapFileKey: (key) => {
         fileKey = Uint8Array.from(key);
-        return [];
+        return recipient.wrapFileKey(key);
       },
-    });
+    }));
     const header = (await encrypter.encrypt(new Uint8Array(0))).slice(0, -(nonceBytes + tagBytes));
     if (fileKey === undefined) throw new TypeError('none of the keys in the file');
     return { header, fileKey };

@@ -4,14 +4,14 @@
  * byte order mark or UTF-16; their backups must stay readable.
  */
 import { isUtf8 } from 'node:buffer';
-import { decodeTextWithBom, detectUtf16Bom } from '../../base/text/file-text.ts';
+import { decodeSecretText, detectUtf16Bom } from '../../base/text/file-text.ts';
 
 const withoutLineEnd = (text: string): string => text.replace(/[\r\n]+$/, '');
 
 /** The passphrase for new backups; undefined if the file is not UTF-8, nor UTF-16 with a byte order mark. */
 export function parsePassphrase(file: Buffer): string | undefined {
   if (detectUtf16Bom(file) === undefined && !isUtf8(file)) return undefined;
-  const text = decodeTextWithBom(file);
+  const text = decodeSecretText(file);
   return text.includes('\0') ? undefined : withoutLineEnd(text).replaceAll('\r\n', '\n');
 }
 
@@ -29,7 +29,7 @@ export function passphraseCandidates(file: Buffer): string[] {
 
 /** The key for new backups. A key may be binary, so only a file of ASCII text is converted. */
 export function parseEncryptionKeyFile(file: Buffer): Buffer {
-  const text = decodeTextWithBom(file);
+  const text = decodeSecretText(file);
   return /^[ -~\r\n]+$/.test(text) ? Buffer.from(text) : file;
 }
 

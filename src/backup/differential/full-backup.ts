@@ -137,9 +137,9 @@ export function filterRemovableBackups(
   const needed = new Set(manifests.flatMap((e) => (e.since === undefined || names.has(e.name) ? [] : [e.since])));
   const listed = new Set(manifests.map((e) => e.name));
   // A backup without a manifest may depend on any earlier full backup.
-  const lone = files.filter(({ name }) => parseBackupFileName(name)?.kind === 'db' && !listed.has(name));
+  const unlisted = files.filter(({ name }) => parseBackupFileName(name)?.kind === 'db' && !listed.has(name));
   const mayNeed = (e: Manifest): StorageFileInfo | undefined =>
-    lone.find(({ name }) => timeFromBackupId(e.name) <= timeFromBackupId(name));
+    unlisted.find(({ name }) => timeFromBackupId(e.name) <= timeFromBackupId(name));
   const held = expired.filter((e) => e.since === undefined && !needed.has(e.name) && mayNeed(e) !== undefined);
   for (const e of held) needed.add(e.name);
   const [first] = held;

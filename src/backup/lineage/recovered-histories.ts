@@ -30,9 +30,14 @@ export function listHistoryParts(
   const [before] = entries
     .filter((e) => e.clusterId === newest.clusterId && !same.includes(e) && contained.has(e))
     .sort((a, b) => b.revision - a.revision);
-  const bumps = before === undefined ? 0 : inferRevisionBumps(before.revision, first.revision);
-  // A recovery compacts the history at the raised revision.
-  const recoveredAt = Math.max(before?.revision ?? 0, (first.trace?.compacted ?? 0) - bumps);
-  const earlier = before === undefined || bumps === 0 ? [] : listHistoryParts(entries, before, recoveredAt);
+  const isRaised = before !== undefined && inferRevisionBumps(before.revision, first.revision) > 0;
+  const earlier = isRaised ? listHistoryParts(entries, before, findLastKeptRevision(before, first)) : [];
   return [...earlier, { backups, lastRevision }];
+}
+
+/** A recovery compacts the history at the raised revision. A promotion compacts nothing, and loses no change. */
+function findLastKeptRevision(before: Manifest, after: Manifest): number {
+  if (after.trace === undefined) return before.revision;
+  const bumps = inferRevisionBumps(before.revision, after.trace.compacted);
+  return bumps === 0 ? Infinity : Math.max(before.revision, after.trace.compacted - bumps);
 }

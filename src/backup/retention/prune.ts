@@ -16,7 +16,7 @@ const removalConcurrency = 16;
 interface PruneOptions {
   readonly clusterId: string;
   /** The backup that was just made. It is kept regardless of the rules. */
-  readonly made?: Manifest;
+  readonly made?: Manifest | undefined;
   readonly report: (line: string) => void;
   /** Stops after the current backup. */
   readonly stop?: AbortSignal;

@@ -7,23 +7,32 @@ export function detectUtf16Bom(head: Uint8Array): 'utf-16le' | 'utf-16be' | unde
   return head[0] === 0xfe && head[1] === 0xff ? 'utf-16be' : undefined;
 }
 
-/** Decodes UTF-8, or UTF-16 with a byte order mark, and removes the mark. Invalid bytes become U+FFFD. */
-export function decodeTextWithBom(bytes: Uint8Array): string {
-  return new TextDecoder(detectUtf16Bom(bytes) ?? 'utf-8').decode(bytes);
-}
+/** A decoder for a file that begins with `head`: UTF-8, or UTF-16 with a byte order mark. It removes the mark. */
+export const createFileDecoder = (head: Uint8Array, { fatal = true } = {}): InstanceType<typeof TextDecoder> =>
+  new TextDecoder(detectUtf16Bom(head) ?? 'utf-8', { fatal });
 
 /**
- * Decodes a text file: removes the byte order mark, and ends every line with a newline.
- *
- * @throws TypeError that names the first line which is neither UTF-8 nor UTF-16 with a byte order
- * mark
+ * Decodes a text file.
+ * @param name  the file's name for the error, unless the caller adds it
+ * @throws TypeError if it is neither UTF-8 nor UTF-16 with a byte order mark
  */
-export function decodeTextFile(bytes: Uint8Array): string {
-  const encoding = detectUtf16Bom(bytes);
-  if (encoding === undefined && !isUtf8(bytes))
-    throw new TypeError(`invalid UTF-8 in line ${findInvalidUtf8Line(bytes)}: save the file as UTF-8`);
-  return decodeTextWithBom(bytes).replace(/\r\n?/g, '\n');
+export function decodeText(bytes: Uint8Array, name?: string): string {
+  try {
+    return createFileDecoder(bytes).decode(bytes);
+  } catch (cause) {
+    const what = detectUtf16Bom(bytes) === undefined ? `UTF-8 in line ${findInvalidUtf8Line(bytes)}` : 'UTF-16';
+    throw new TypeError(`${name === undefined ? '' : `${name}: `}invalid ${what}: save the file as UTF-8`, { cause });
+  }
 }
+
+/** Like `decodeText`, and ends every line with a newline. */
+export const decodeTextFile = (bytes: Uint8Array): string => decodeText(bytes).replace(/\r\n?/g, '\n');
+
+/**
+ * Decodes a file of passwords or keys. Invalid bytes become U+FFFD: users and backups were created from that text, so
+ * an error would lock them out.
+ */
+export const decodeSecretText = (bytes: Uint8Array): string => createFileDecoder(bytes, { fatal: false }).decode(bytes);
 
 /**
  * Returns the 1-based number of the first line that is not valid UTF-8. Splitting at newline bytes is safe, since they

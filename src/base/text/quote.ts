@@ -44,29 +44,31 @@ export function formatHexEscapes(bytes: Uint8Array): string {
  */
 export function argumentToBytes(text: string): Uint8Array {
   if (!/[\udc80-\udcff]/.test(text)) return Buffer.from(text, 'utf8');
-  const parts: Buffer[] = [];
+  const out = Buffer.alloc(Buffer.byteLength(text));
+  let size = 0;
   for (const char of text) {
     const code = char.codePointAt(0) ?? 0;
-    parts.push(code >= 0xdc80 && code <= 0xdcff ? Buffer.from([code - 0xdc00]) : Buffer.from(char, 'utf8'));
+    if (code < 0x80) out[size++] = code;
+    else if (code >= 0xdc80 && code <= 0xdcff) out[size++] = code - 0xdc00;
+    else size += out.write(char, size);
   }
-  return Buffer.concat(parts);
+  return out.subarray(0, size);
 }
 
 /** The opposite of `argumentToBytes`. */
 export function bytesToArgument(bytes: Uint8Array): string {
   const b = asBuffer(bytes);
-  let out = '';
-  let start = 0;
+  if (isValidUtf8(b)) return b.utf8Slice(0, b.length);
+  // UTF-16 in one buffer: a string that is joined from a part for each byte takes far more memory.
+  const out = Buffer.allocUnsafe(2 * b.length);
+  let size = 0;
   for (let i = 0; i < b.length;) {
-    const length = utf8RuneLength(b, i);
-    if (length > 0) {
-      i += length;
-      continue;
-    }
-    out += b.utf8Slice(start, i) + String.fromCharCode(0xdc00 + (b[i] ?? 0));
-    start = ++i;
+    const [byte, length] = [b[i] ?? 0, utf8RuneLength(b, i)];
+    if (length > 1) size += out.write(b.utf8Slice(i, i + length), size, 'utf16le');
+    else size = out.writeUInt16LE(length === 1 ? byte : 0xdc00 + byte, size);
+    i += length || 1;
   }
-  return out + b.utf8Slice(start, b.length);
+  return out.toString('utf16le', 0, size);
 }
 
 /**

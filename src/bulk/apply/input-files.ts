@@ -3,8 +3,10 @@ import { createReadStream, readdirSync, statSync } from 'node:fs';
 import { join, relative, resolve, sep } from 'node:path';
 import { asBuffer } from '../../base/bytes.ts';
 import { OperationError } from '../../base/operation-error.ts';
+import { checkFileName } from '../../base/text/file-name.ts';
 import { formatIoError } from '../../base/text/io-error.ts';
 import { splitByteLines } from '../../base/text/lines.ts';
+import { argumentToBytes, bytesToArgument } from '../../base/text/quote.ts';
 import { isCsvHeaderLine } from '../formats/csv-file.ts';
 import { openInputAsUtf8 } from '../formats/input-text.ts';
 
@@ -17,7 +19,8 @@ const fileExtensions = /\.(ya?ml|json|jsonl|ndjson|env)$/i;
  */
 const explicitOnlyExtensions = /^\.env\.|\.(csv|tsv|properties|jsonc|json5)$/i;
 
-export const visibleNames = /^[^.]/;
+/** Matches all names but dot names, and editors' backup files: `a.conf~` and `#a.conf#`. */
+export const visibleNames = /^(?!\.|#.*#$|.*~$)/s;
 
 /** Like `join`, but keeps `..`, which after a symbolic link leads elsewhere than the text suggests. */
 export const joinPath = (directory: string, name: string): string =>
@@ -28,21 +31,23 @@ export function listInputFiles(name: string, wanted = fileExtensions, depth = 0)
   if (name === '-') return [name];
   if (depth > depthMax)
     throw new OperationError('io', `${name}: more than ${depthMax} folders deep`, { reason: 'directoryTooDeep' });
+  checkFileName(name);
   try {
     if (!statSync(name).isDirectory()) return [name];
-    const entries = readdirSync(name, { withFileTypes: true }).sort((a, b) => (a.name < b.name ? -1 : 1));
+    const entries = readdirSync(name, { encoding: 'buffer' }).map(bytesToArgument).sort();
     return entries.flatMap((entry) => {
       // Hidden files belong to editors and version control, except `.env` files.
-      if (entry.name.startsWith('.') && (wanted === visibleNames || !/^\.env(\.|$)/.test(entry.name))) return [];
-      const path = joinPath(name, entry.name);
-      const stats = statSync(path);
+      if (wanted === visibleNames ? !wanted.test(entry) : /^\.(?!env(\.|$))/.test(entry)) return [];
+      const path = joinPath(name, entry);
+      // An unrelated file may have any name.
+      const stats = statSync(asBuffer(argumentToBytes(path)));
       if (stats.isDirectory()) return listInputFiles(path, wanted, depth + 1);
       // Reading a stray named pipe would wait for ever.
       if (wanted === visibleNames && !stats.isFile())
         throw new OperationError('io', `${path} is not a regular file: move it out of the directory`, {
           reason: 'notRegularFile',
         });
-      return wanted.test(entry.name) ? [path] : [];
+      return wanted.test(entry) ? [path] : [];
     });
   } catch (error) {
     if (error instanceof OperationError) throw error;
@@ -112,7 +117,15 @@ export async function isUnrelatedTable(name: string, prefix: Uint8Array): Promis
   if (!/\.[ct]sv$/i.test(name)) return false;
   for await (const line of splitByteLines(createReadStream(name, { fd: openInputAsUtf8(name), start: 0 }))) {
     const bytes = asBuffer(line);
-    if (bytes.includes(asBuffer(prefix)) || isCsvHeaderLine({ text: bytes.toString(), number: 0, at: 0 })) return false;
+    // NUL is the sign of another encoding, in which neither the prefix nor the header would be found.
+    if (bytes.includes(asBuffer(prefix)) || bytes.includes(0)) return false;
+    if (
+      bytes
+        .toString()
+        .split('\r')
+        .some((text) => isCsvHeaderLine({ text, number: 0, at: 0 }))
+    )
+      return false;
   }
   return true;
 }

@@ -98,6 +98,7 @@ function addBatch(earlier: DeletionRun | undefined, { revision, keys, prefix, is
     keys: (earlier?.keys ?? 0) + keys,
     prefix: earlier === undefined ? prefix : findCommonPrefix(earlier.prefix, prefix),
     isMove: isMove === undefined ? earlier?.isMove === true : isMove && earlier?.isMove !== false,
+    hasPuts: earlier?.hasPuts === true || counts.puts > 0,
     hasLeases: earlier?.hasLeases ?? counts.hasLeases,
   };
 }

@@ -131,6 +131,8 @@ export interface DeletionRun {
   readonly prefix: Uint8Array;
   /** Whether each summarized revision creates as many keys as it deletes. `prefix` then covers both. */
   readonly isMove: boolean;
+  /** Whether one of its revisions also wrote a key, as a deployment does. */
+  readonly hasPuts: boolean;
   /** Set by `DeletionOperations` if one of its revisions also wrote a key with a lease. */
   readonly hasLeases?: true | undefined;
 }
@@ -142,7 +144,7 @@ export class DeletionRuns {
   #written: RevisionTimeAndUser | undefined;
 
   /** Returns the run so far, unless the entry deletes nothing that counts. */
-  add({ kv, deleted, summary, written, lastWrite }: HistoryEntry): DeletionRun | undefined {
+  add({ kv, deleted, summary, written, lastWrite, counts }: HistoryEntry): DeletionRun | undefined {
     const keys = summary?.deleted ?? Number(deleted && !hasLockLikeName(kv.key));
     if (keys === 0) return undefined;
     const to = kv.modRevision;
@@ -156,7 +158,8 @@ export class DeletionRuns {
       summary === undefined
         ? run?.isMove === true
         : run?.isMove !== false && summary.created === keys && summary.changed === 0;
-    this.#current = { from: run?.from ?? to, to, keys: (run?.keys ?? 0) + keys, prefix, isMove };
+    const hasPuts = run?.hasPuts === true || (counts?.puts ?? 0) > 0;
+    this.#current = { from: run?.from ?? to, to, keys: (run?.keys ?? 0) + keys, prefix, isMove, hasPuts };
     this.#written = written;
     if (this.#current.keys >= (this.largest?.keys ?? 0)) this.largest = this.#current;
     return this.#current;

@@ -24,8 +24,8 @@ export interface LockParticipant {
 
 export interface LockState {
   readonly name: Uint8Array;
-  /** How many participants at the front hold the lock; undefined if a semaphore's limit is unknown. */
-  readonly holding: number | undefined;
+  /** How many of the first keys hold the lock. */
+  readonly holding: number;
   /** Oldest first; never empty. */
   readonly queue: readonly LockParticipant[];
   /** If there are any, the first in the queue may still be waiting: its key does not show which client wrote it. */

@@ -10,26 +10,40 @@ const callOptions = { timeoutMs: 1000 };
 /** A member reports no more leases at once. */
 const leasesPerCallMax = 1000;
 
+type Connect = (urls: readonly string[]) => Client;
+
+/** Like `findLeaseRenewers`, for the holders and waiters of locks. */
+export function findRenewers(
+  client: Client,
+  connect: Connect,
+  locks: readonly LockState[],
+): Promise<Map<bigint, string>> {
+  return findLeaseRenewers(client, connect, [
+    ...new Set(locks.flatMap(({ queue }) => queue.map(({ kv }) => kv.lease))),
+  ]);
+}
+
 /**
  * Returns the addresses by lease. Empty with etcd, and for users without the root role.
  * @param connect  returns a client for a member's URLs, which the caller closes
+ * @param clientTimeoutMs  for the report through `client`, if its member is known to be up
  */
-export async function findRenewers(
+export async function findLeaseRenewers(
   client: Client,
-  connect: (urls: readonly string[]) => Client,
-  locks: readonly LockState[],
+  connect: Connect,
+  leases: readonly bigint[],
+  clientTimeoutMs = callOptions.timeoutMs,
 ): Promise<Map<bigint, string>> {
-  const leases = [...new Set(locks.flatMap(({ queue }) => queue.map(({ kv }) => kv.lease)))];
   const found: LeaseRenewer[] = [];
-  const ask = async (member: Client): Promise<void> => {
+  const ask = async (member: Client, options = callOptions): Promise<void> => {
     for (let at = 0; at < leases.length; at += leasesPerCallMax) {
       const request = { lease: leases.slice(at, at + leasesPerCallMax) };
-      found.push(...(await member.call(Usage.report, request, callOptions)).renewers);
+      found.push(...(await member.call(Usage.report, request, options)).renewers);
     }
   };
   if (leases.length === 0) return new Map();
   try {
-    await ask(client);
+    await ask(client, { timeoutMs: clientTimeoutMs });
     const { members } = await client.call(Cluster.memberList, {}, callOptions);
     const started = members.filter(({ clientURLs }) => clientURLs.length > 0);
     if (started.length > 1) await Promise.allSettled(started.map(async ({ clientURLs }) => ask(connect(clientURLs))));

@@ -4,8 +4,8 @@
  */
 import { Compare, type RequestOp } from '../../api/gen/etcdserverpb.ts';
 import { KV, type MethodDef } from '../../api/gen/methods.ts';
-import { checkArgumentCount, usableOptions, ignoredError } from './ignored-arguments.ts';
-import { callOptionSchema, checkOptionNames } from '../known-options.ts';
+import { checkArgumentCount, ignoredError } from './ignored-arguments.ts';
+import { callOptionSchema, checkOptionNames, checkOptions } from '../known-options.ts';
 import { describeType, typeTag } from './type-names.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -106,7 +106,7 @@ export function checkTxnArguments(args: ArrayLike<unknown>): void {
 
 /** Checks the options of `client.call`. They may contain those of `get` or `put`, which pass theirs on. */
 export function checkCallOptions(given: object, args: ArrayLike<unknown>): void {
-  const options = usableOptions(given, args, 2, callForm);
+  const options = checkOptions(given, args, 2, callForm);
   if (!isMessage(options) || 'timeout' in options || 'deadline' in options)
     checkOptionNames(options, callOptionSchema, callForm);
 }

@@ -12,13 +12,13 @@ import { toBytes, type Bytes } from '../arguments.ts';
 import { compare } from '../txn.ts';
 import { LeaseExpiredError } from '../errors.ts';
 import type { LockKeyMonitor } from './lock-key-monitor.ts';
-import { callOptionSchema, validateOptions, waitOptionSchema } from '../known-options.ts';
+import { callOptionSchema, validateOptions, waitOptionSchema, checkOptions } from '../known-options.ts';
 import { joinLockQueueReliably } from './late-writes.ts';
 import { QueuePlace } from './queue-place.ts';
 import { checkSession, type Session, type WaitOptions } from './session.ts';
 import { lockWaiterKey, findPrecedingWaiter, waiterSuffixPattern, waitForTurn } from './wait-queue.ts';
 import { type Acquisition, PendingAcquisitions } from './pending-acquisitions.ts';
-import { checkArgumentCount, usableOptions } from '../checks/ignored-arguments.ts';
+import { checkArgumentCount } from '../checks/ignored-arguments.ts';
 
 /**
  * A distributed lock, granted in order of arrival. Create one `Mutex` for each task; they may share a session.
@@ -72,7 +72,7 @@ export class Mutex {
    * at the latest.
    */
   lock(options: WaitOptions = {}): Promise<void> {
-    options = usableOptions(options, arguments, 0, 'mutex.lock({ signal })');
+    options = checkOptions(options, arguments, 0, 'mutex.lock({ signal })');
     return this.#pending.run(async (acquisition) => {
       validateOptions(options, waitOptionSchema, 'lock');
       await this.#acquire(acquisition, 'wait', options);
@@ -81,7 +81,7 @@ export class Mutex {
 
   /** Acquires the lock if it is free and has no waiters. Returns whether it was acquired. */
   tryLock(options: WaitOptions = {}): Promise<boolean> {
-    options = usableOptions(options, arguments, 0, 'mutex.tryLock({ signal })');
+    options = checkOptions(options, arguments, 0, 'mutex.tryLock({ signal })');
     return this.#pending.run(async (acquisition) => {
       validateOptions(options, waitOptionSchema, 'tryLock');
       return this.#acquire(acquisition, 'try', options);
@@ -100,8 +100,7 @@ export class Mutex {
    * after that.
    */
   async unlock(options: CallOptions = {}): Promise<void> {
-    options = usableOptions(options, arguments, 0, 'mutex.unlock({ timeoutMs })');
-    validateOptions(options, callOptionSchema, 'unlock');
+    options = checkOptions(options, arguments, 0, 'mutex.unlock({ timeoutMs })', callOptionSchema);
     if (this.#place === undefined) {
       this.#place = new QueuePlace(this.#session, this.ownKey);
       if (!this.#place.adopt())

@@ -3,10 +3,10 @@ import type { CallOptions } from '../../wire/channel.ts';
 import { checkClient, type Client } from '../client.ts';
 import { checkTtl } from '../arguments.ts';
 import { EtcdError, LeaseExpiredError } from '../errors.ts';
-import { callOptionSchema, validateOptions, type OptionSchema } from '../known-options.ts';
+import { callOptionSchema, validateOptions, type OptionSchema, checkOptions } from '../known-options.ts';
 import { recoverLostResponse, sendRepeatable } from '../failover/outage.ts';
 import type { KeptLease } from '../lease.ts';
-import { checkArgumentCount, usableOptions } from '../checks/ignored-arguments.ts';
+import { checkArgumentCount } from '../checks/ignored-arguments.ts';
 import { typeTag } from '../checks/type-names.ts';
 
 /** Default TTL of a session, as in etcd's clients. */
@@ -61,7 +61,7 @@ export class Session {
 
   /** Creates a session with a new lease, or with the existing one in `options.lease`. */
   static async create(client: Client, options: SessionOptions = {}): Promise<Session> {
-    options = usableOptions(options, arguments, 1, 'Session.create(client, { ttlSeconds })');
+    options = checkOptions(options, arguments, 1, 'Session.create(client, { ttlSeconds })');
     checkClient(client, 'a Session');
     validateOptions(options, sessionOptions, 'Session.create');
     const { timeoutMs, signal, metadata } = options;
@@ -127,8 +127,7 @@ export class Session {
    * It also is during an outage, when this throws after the TTL at the latest, unless `timeoutMs` is given.
    */
   async close(options: CallOptions = {}): Promise<void> {
-    options = usableOptions(options, arguments, 0, 'session.close({ timeoutMs })');
-    validateOptions(options, callOptionSchema, 'close');
+    options = checkOptions(options, arguments, 0, 'session.close({ timeoutMs })', callOptionSchema);
     const over = this.lost.aborted;
     this.#closed = true;
     this.orphan();

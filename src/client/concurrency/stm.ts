@@ -6,10 +6,10 @@ import type { CallOptions } from '../../wire/channel.ts';
 import { toBytes, type Bytes } from '../arguments.ts';
 import { checkClient, type Client } from '../client.ts';
 import { op } from '../txn.ts';
-import { callOptionSchema, validateOptions } from '../known-options.ts';
+import { callOptionSchema, validateOptions, checkOptions } from '../known-options.ts';
 import { pauseCall } from '../timers.ts';
 import { ReadSet } from './read-set.ts';
-import { checkArgumentCount, usableOptions } from '../checks/ignored-arguments.ts';
+import { checkArgumentCount } from '../checks/ignored-arguments.ts';
 
 /** Reads and writes keys inside `stm`. Reads see the transaction's own writes. */
 export interface StmView {
@@ -40,7 +40,7 @@ const stmPauseMsMax = 100;
  * side effects.
  */
 export async function stm<T>(client: Client, fn: (view: StmView) => Promise<T>, options: CallOptions = {}): Promise<T> {
-  options = usableOptions(options, arguments, 2, 'stm(client, work, { timeoutMs })');
+  options = checkOptions(options, arguments, 2, 'stm(client, work, { timeoutMs })');
   checkClient(client, 'stm');
   validateOptions(options, callOptionSchema, 'stm');
   for (let attempt = 0; attempt < stmAttemptsMax; attempt++) {

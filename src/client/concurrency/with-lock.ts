@@ -3,14 +3,13 @@ import { copyBytes } from '../../base/bytes.ts';
 import { checkClient, type Client } from '../client.ts';
 import type { Bytes } from '../arguments.ts';
 import { LeaseExpiredError } from '../errors.ts';
-import { validateOptions, type OptionSchema, waitOptionSchema } from '../known-options.ts';
+import { validateOptions, type OptionSchema, waitOptionSchema, checkOptions } from '../known-options.ts';
 import { Mutex } from './mutex.ts';
 import { isClusterOutageError, pauseBeforeRetry } from '../failover/outage.ts';
 import { Session, type WaitOptions } from './session.ts';
 import { Semaphore } from './semaphore.ts';
 import { allowManyAbortListeners, combineAbortSignals } from '../signals.ts';
 import { waitAtMost } from '../timers.ts';
-import { usableOptions } from '../checks/ignored-arguments.ts';
 
 /** The options of `withLock`. */
 export interface LockOptions extends WaitOptions {
@@ -76,7 +75,7 @@ export async function withLock<T>(
   work: (lock: Mutex, signal: AbortSignal) => T | Promise<T>,
   options: LockOptions & { readonly ifAvailable?: boolean | undefined } = {},
 ): Promise<T | undefined> {
-  options = usableOptions(options, arguments, 3, 'withLock(client, name, work, { ttlSeconds })');
+  options = checkOptions(options, arguments, 3, 'withLock(client, name, work, { ttlSeconds })');
   checkClient(client, 'withLock');
   validateOptions(options, lockOptions, 'withLock');
   if (typeof work !== 'function')

@@ -3,7 +3,7 @@
  * once, so that no call waits for an unreachable member while another is available.
  */
 import { Code, errors, RpcError } from '../../api/status.ts';
-import type { CallOptions, Channel } from '../../wire/channel.ts';
+import type { LimitedCallOptions, Channel } from '../../wire/channel.ts';
 import { channelClosedStatus, type ChannelOptions, type ChannelTarget } from '../../wire/client/channel-options.ts';
 import { type ConnectionChange, connectionDiagnosticsChannel } from '../diagnostics.ts';
 import { parseEndpoint, type ChannelFactory, type BalancerPolicy } from '../options.ts';
@@ -41,7 +41,7 @@ export interface BalancerEndpoint {
 export const preferredEndpoint = Symbol.for('tsetcd.preferredEndpoint');
 /** An internal call option: called if a write has to keep waiting at a member that hangs. */
 export const onHang = Symbol.for('tsetcd.onHang');
-export type RoutedCallOptions = CallOptions & {
+export type RoutedCallOptions = LimitedCallOptions & {
   readonly [preferredEndpoint]?: BalancerEndpoint | undefined;
   readonly [onHang]?: (() => void) | undefined;
 };

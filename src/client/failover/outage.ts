@@ -11,7 +11,7 @@ import { combineAbortSignals } from '../signals.ts';
 /** Pause between attempts during an outage, ms. */
 const retryMs = 500;
 /** How long to try to learn the outcome of a write, ms: long enough for a failover. */
-const readBackMs = 5000;
+export const readBackMs = 5000;
 /** How often a repeatable write is sent while it has no response. */
 const sendsMax = 3;
 /** The pause between these, ms. After the maximum, the client avoids a frozen member, and a new leader is elected. */

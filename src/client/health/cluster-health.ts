@@ -144,11 +144,11 @@ export function diagnoseClusterHealth(members: readonly MemberOverview[], leader
       findings.push({ kind: 'unstarted', severe: false, member: m.id });
   for (const m of members)
     if (m.learner && m.status !== undefined) findings.push({ kind: 'learner', severe: false, member: m.id });
-  const there = members.flatMap(({ id, status }) => (status === undefined ? [] : [{ id, status }]));
-  const versions = new Set(there.map(({ status }) => status.version));
+  const responding = members.flatMap(({ id, status }) => (status === undefined ? [] : [{ id, status }]));
+  const versions = new Set(responding.map(({ status }) => status.version));
   if (versions.size > 1) findings.push({ kind: 'versions', severe: false, detail: [...versions].sort().join(', ') });
-  const ahead = Math.max(...there.map(({ status }) => status.raftIndex));
-  for (const { id, status } of there) {
+  const ahead = Math.max(...responding.map(({ status }) => status.raftIndex));
+  for (const { id, status } of responding) {
     const { dbSize, dbSizeInUse, quota } = status;
     if (quota > 0 && dbSize > quota * quotaWarningRatio)
       findings.push({

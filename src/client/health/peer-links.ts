@@ -85,8 +85,8 @@ export function findBrokenPeerLinks(
 }
 
 /**
- * Whether one member has reached another at these peer URLs; undefined if it reports nothing, as etcd and versions before
- * 0.9.0 do. An open connection proves less, since it may have been made to an earlier URL.
+ * Whether one member has reached another at these peer URLs; undefined if it reports nothing, as etcd does.
+ * An open connection proves less, since it may have been made to an earlier URL.
  */
 export function reportsReachedUrls(
   from: bigint,

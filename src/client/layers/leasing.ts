@@ -214,8 +214,8 @@ export class LeasingLayer extends PassThroughLayer {
     r: MessageInit<RangeRequest>,
     options: CallOptions | undefined,
   ): Promise<RangeResponse | undefined> {
-    const left = withSharedTimeout(options);
-    const { timeoutMs, signal, ...kept } = left();
+    const remainingOptions = withSharedTimeout(options);
+    const { timeoutMs, signal, ...kept } = remainingOptions();
     const taking = { id, spoiled: false };
     this.#acquiring.add(taking);
     const { promise: hung, resolve: reportHang } = Promise.withResolvers<void>();
@@ -225,7 +225,7 @@ export class LeasingLayer extends PassThroughLayer {
     const response = await Promise.race([acquired, hung]);
     if (response !== undefined) return response;
     // Only a plain read leaves a frozen member.
-    const read = this.below.call(KV.range, r, left());
+    const read = this.below.call(KV.range, r, remainingOptions());
     return Promise.race([read, acquired.then((late) => late ?? read)]);
   }
 
@@ -360,7 +360,7 @@ export class LeasingLayer extends PassThroughLayer {
     after?: (id: string, owned: OwnedKey, revision: number) => void,
   ): Promise<TxnResponse> {
     const spans = txnWriteSpans(request);
-    const left = withSharedTimeout(options);
+    const remainingOptions = withSharedTimeout(options);
     for (;;) {
       const touched = this.#ownedIn(spans);
       for (const [, owned] of touched) owned.changing++;
@@ -379,7 +379,7 @@ export class LeasingLayer extends PassThroughLayer {
             success: [{ requestTxn: request }],
             failure: spans.map((s) => ({ requestRange: this.#leasingSpan(s) })),
           },
-          left(),
+          remainingOptions(),
         );
       } catch (error) {
         // The write may still be applied, but not once this client has acquired the key anew.
@@ -399,7 +399,7 @@ export class LeasingLayer extends PassThroughLayer {
         for (const [id, owned] of known) after?.(id, owned, responseRevision(outcome));
         return { ...inner, header: outcome.header };
       }
-      await this.#revoke(outcome, spans, left);
+      await this.#revoke(outcome, spans, remainingOptions);
     }
   }
 
@@ -437,7 +437,7 @@ export class LeasingLayer extends PassThroughLayer {
    * Asks the owners of the keys in a failed write to release them, and waits until they have. If the write covers a
    * range, also releases this client's own keys in it.
    */
-  async #revoke(refused: TxnResponse, spans: readonly KeySpan[], left: () => CallOptions): Promise<void> {
+  async #revoke(refused: TxnResponse, spans: readonly KeySpan[], remainingOptions: () => CallOptions): Promise<void> {
     // The keys of a session that has just ended are still this client's to delete.
     const session = (await this.#session) ?? this.#owner;
     for (const [i, { responseRange }] of refused.responses.entries()) {
@@ -467,9 +467,10 @@ export class LeasingLayer extends PassThroughLayer {
               ? [{ requestDeleteRange: { key: leasingKey } }]
               : [{ requestPut: { key: leasingKey, value: utf8Bytes(revokeMarker), ignoreLease: true } }],
           },
-          left(),
+          remainingOptions(),
         );
-        if (response.succeeded && !own) await this.#waitDeleted(leasingKey, responseRevision(response), left());
+        if (response.succeeded && !own)
+          await this.#waitDeleted(leasingKey, responseRevision(response), remainingOptions());
       }
     }
   }

@@ -39,8 +39,7 @@ import { checkClient, Client } from '../client.ts';
 import { EtcdError } from '../errors.ts';
 import { type CallerIdentity, type CallLayer, PassThroughLayer, type OpenedStream } from './layer.ts';
 import { BorrowedLayer } from './borrowed.ts';
-import { validateOptions } from '../known-options.ts';
-import { usableOptions } from '../checks/ignored-arguments.ts';
+import { validateOptions, checkOptions } from '../known-options.ts';
 
 const zeroKey = new Uint8Array(1);
 
@@ -308,7 +307,7 @@ export function withNamespace(
   prefix: Bytes,
   options: { readonly closeParent?: boolean | undefined } = {},
 ): Client {
-  options = usableOptions(options, arguments, 2, 'withNamespace(client, prefix, { closeParent })');
+  options = checkOptions(options, arguments, 2, 'withNamespace(client, prefix, { closeParent })');
   checkClient(client, 'withNamespace');
   validateOptions(options, { closeParent: 'boolean' }, 'withNamespace');
   const before = toBytes(prefix, 'prefix');

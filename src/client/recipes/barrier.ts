@@ -3,7 +3,7 @@ import { ErrorWithReason } from '../../base/error-with-reason.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import { toBytes, type Bytes } from '../arguments.ts';
 import { checkClient, type Client } from '../client.ts';
-import { callOptionSchema, validateOptions, waitOptionSchema } from '../known-options.ts';
+import { callOptionSchema, waitOptionSchema, checkOptions } from '../known-options.ts';
 import type { Session, WaitOptions } from '../concurrency/session.ts';
 import { deleteWaiterKey } from '../concurrency/wait-queue.ts';
 import { confirmDeletion, createKeyIfAbsent, uniqueValue } from './keys.ts';
@@ -12,7 +12,7 @@ import { withSharedTimeout } from '../timers.ts';
 import { sendRepeatable } from '../failover/outage.ts';
 import { compare, op } from '../txn.ts';
 import { waitForState } from '../range-follower.ts';
-import { checkArgumentCount, usableOptions, ignoredError } from '../checks/ignored-arguments.ts';
+import { checkArgumentCount, ignoredError } from '../checks/ignored-arguments.ts';
 import { describeType } from '../checks/type-names.ts';
 
 /** A hold that is bound to a session. */
@@ -50,8 +50,7 @@ export class Barrier {
    * @throws Error if the barrier is already held
    */
   async hold(options: CallOptions & { readonly session?: Session | undefined } = {}): Promise<void> {
-    options = usableOptions(options, arguments, 0, 'barrier.hold({ session })');
-    validateOptions(options, { ...callOptionSchema, session: 'any' }, 'hold');
+    options = checkOptions(options, arguments, 0, 'barrier.hold({ session })', { ...callOptionSchema, session: 'any' });
     const lease = options.session?.lease;
     if (options.session && lease === undefined)
       throw ignoredError(
@@ -75,21 +74,20 @@ export class Barrier {
    * session leaves the hold of its first successor in place if that session has ended, or if it retries its own release.
    */
   async release(options: CallOptions = {}): Promise<void> {
-    options = usableOptions(options, arguments, 0, 'barrier.release({ timeoutMs })');
-    validateOptions(options, callOptionSchema, 'release');
+    options = checkOptions(options, arguments, 0, 'barrier.release({ timeoutMs })', callOptionSchema);
     const [client, key, hold] = [this.#client, this.#key, this.#hold];
     if (hold === undefined) return confirmDeletion(client, key, client.delete(key, options), options);
-    const left = withSharedTimeout(options);
-    const other = await this.#deleteOwnHold(hold, left());
+    const remainingOptions = withSharedTimeout(options);
+    const other = await this.#deleteOwnHold(hold, remainingOptions());
     // A hold that was already gone may have ended with its session, so a successor must still be recognized.
     if (other === 0) return;
     if (other !== undefined) {
       const { session } = hold;
-      if (session.lost.aborted || (await client.leaseTimeToLive(session.lease, left())).TTL < 0) {
+      if (session.lost.aborted || (await client.leaseTimeToLive(session.lease, remainingOptions())).TTL < 0) {
         hold.successor ??= other;
         if (hold.successor === other) return;
       }
-      await confirmDeletion(client, key, deleteWaiterKey(client, key, other, left()), options);
+      await confirmDeletion(client, key, deleteWaiterKey(client, key, other, remainingOptions()), options);
     }
     if (this.#hold === hold) this.#hold = undefined;
   }
@@ -115,8 +113,7 @@ export class Barrier {
 
   /** Resolves once the barrier is released, or at once if it is not held. @throws the signal's reason */
   async wait(options: WaitOptions = {}): Promise<void> {
-    options = usableOptions(options, arguments, 0, 'barrier.wait({ signal })');
-    validateOptions(options, waitOptionSchema, 'wait');
+    options = checkOptions(options, arguments, 0, 'barrier.wait({ signal })', waitOptionSchema);
     const [key, { signal }] = [this.#key, options];
     let heldSince: number | undefined;
     return waitForState(this.#client, { operation: 'barrier', signal }, async () => {

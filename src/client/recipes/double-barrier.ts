@@ -15,7 +15,7 @@ import { equalBytes, prefixEnd, utf8Text } from '../../base/bytes.ts';
 import { ErrorWithReason } from '../../base/error-with-reason.ts';
 import { compare, op } from '../txn.ts';
 import type { Bytes } from '../arguments.ts';
-import { validateOptions, waitOptionSchema } from '../known-options.ts';
+import { waitOptionSchema, checkOptions } from '../known-options.ts';
 import { checkSession, type Session, type WaitOptions } from '../concurrency/session.ts';
 import { withLateWriteCleanup } from '../concurrency/late-writes.ts';
 import { leaveLockQueue } from '../concurrency/wait-queue.ts';
@@ -23,7 +23,7 @@ import { EtcdError, LeaseExpiredError } from '../errors.ts';
 import { combineAbortSignals } from '../signals.ts';
 import { createKeyIfAbsent, keyWithPrefix, uniqueTimestampName } from './keys.ts';
 import { type RangeState, waitForState } from '../range-follower.ts';
-import { checkArgumentCount, usableOptions } from '../checks/ignored-arguments.ts';
+import { checkArgumentCount } from '../checks/ignored-arguments.ts';
 
 /** Thrown by `DoubleBarrier.enter` if the barrier already has its full number of processes. */
 export class BarrierFullError extends Error {
@@ -92,8 +92,7 @@ export class DoubleBarrier {
    * entered.
    */
   async enter(options: WaitOptions = {}): Promise<void> {
-    options = usableOptions(options, arguments, 0, 'barrier.enter({ signal })');
-    validateOptions(options, waitOptionSchema, 'enter');
+    options = checkOptions(options, arguments, 0, 'barrier.enter({ signal })', waitOptionSchema);
     if (this.#entry !== undefined || this.#entering?.aborted === false)
       throw new ErrorWithReason('barrier: entered already', { reason: 'alreadyEntered' });
     const { signal, release } = combineAbortSignals(options.signal, this.#session.lost);
@@ -163,8 +162,7 @@ export class DoubleBarrier {
    * @throws the signal's reason if it is aborted
    */
   async leave(options: WaitOptions = {}): Promise<void> {
-    options = usableOptions(options, arguments, 0, 'barrier.leave({ signal })');
-    validateOptions(options, waitOptionSchema, 'leave');
+    options = checkOptions(options, arguments, 0, 'barrier.leave({ signal })', waitOptionSchema);
     const entry = this.#entry;
     if (entry === undefined) throw new ErrorWithReason('barrier: not entered', { reason: 'notEntered' });
     const { signal, release } = combineAbortSignals(options.signal, this.#session.lost);

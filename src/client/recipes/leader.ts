@@ -3,11 +3,10 @@ import { hostname } from 'node:os';
 import { toBytes, type Bytes } from '../arguments.ts';
 import { checkClient, type Client } from '../client.ts';
 import { Election } from '../concurrency/election.ts';
-import { validateOptions, type OptionSchema, waitOptionSchema } from '../known-options.ts';
+import { validateOptions, type OptionSchema, waitOptionSchema, checkOptions } from '../known-options.ts';
 import { isClusterOutageError } from '../failover/outage.ts';
 import { combineAbortSignals } from '../signals.ts';
 import { type SessionLoopOptions, runSessionLoop } from './sessions.ts';
-import { usableOptions } from '../checks/ignored-arguments.ts';
 
 /** The options of `runAsLeader`. */
 export interface LeaderOptions extends SessionLoopOptions {
@@ -43,7 +42,7 @@ export async function runAsLeader(
   job: (signal: AbortSignal, token: number) => unknown,
   options: LeaderOptions = {},
 ): Promise<void> {
-  options = usableOptions(options, arguments, 3, 'runAsLeader(client, name, job, { ttlSeconds })');
+  options = checkOptions(options, arguments, 3, 'runAsLeader(client, name, job, { ttlSeconds })');
   checkClient(client, 'runAsLeader');
   validateOptions(options, knownOptions, 'runAsLeader');
   if (typeof job !== 'function')

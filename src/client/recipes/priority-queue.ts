@@ -11,14 +11,14 @@ import type { CallOptions } from '../../wire/channel.ts';
 import { compare, op } from '../txn.ts';
 import type { Bytes } from '../arguments.ts';
 import type { Client } from '../client.ts';
-import { callOptionSchema, validateOptions } from '../known-options.ts';
+import { callOptionSchema, checkOptions } from '../known-options.ts';
 import { keyWithPrefix, backOffAfterConflict, uniqueValue } from './keys.ts';
 import { rethrowWithPrefixes } from './queue-claims.ts';
 import { QueueConsumer } from './queue-consumer.ts';
 import { runInTurn } from './turns.ts';
 import { recoverLostResponse } from '../failover/outage.ts';
 import { responseRevision } from '../revision.ts';
-import { checkArgumentCount, usableOptions } from '../checks/ignored-arguments.ts';
+import { checkArgumentCount } from '../checks/ignored-arguments.ts';
 
 const priorityMax = 65_535;
 const priorityDigits = 5;
@@ -42,8 +42,7 @@ export class PriorityQueue extends QueueConsumer {
    * @throws TypeError for any other priority
    */
   async enqueue(value: Bytes, priority: number, options: CallOptions = {}): Promise<void> {
-    options = usableOptions(options, arguments, 2, 'queue.enqueue(value, priority, { timeoutMs })');
-    validateOptions(options, callOptionSchema, 'enqueue');
+    options = checkOptions(options, arguments, 2, 'queue.enqueue(value, priority, { timeoutMs })', callOptionSchema);
     if (!Number.isInteger(priority) || priority < 0 || priority > priorityMax)
       throw new TypeError(`a priority is a whole number from 0 to ${priorityMax}, not ${String(priority)}`);
     const prefix = keyWithPrefix(this.prefix, String(priority).padStart(priorityDigits, '0'));

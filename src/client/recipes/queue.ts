@@ -5,10 +5,10 @@
 import type { CallOptions } from '../../wire/channel.ts';
 import type { Bytes } from '../arguments.ts';
 import type { Client } from '../client.ts';
-import { callOptionSchema, validateOptions } from '../known-options.ts';
+import { callOptionSchema, checkOptions } from '../known-options.ts';
 import { createKeyIfAbsent, keyWithPrefix, uniqueTimestampName } from './keys.ts';
 import { QueueConsumer } from './queue-consumer.ts';
-import { checkArgumentCount, usableOptions } from '../checks/ignored-arguments.ts';
+import { checkArgumentCount } from '../checks/ignored-arguments.ts';
 
 /**
  * A first-in, first-out queue for several writers and readers.
@@ -26,8 +26,7 @@ export class Queue extends QueueConsumer {
 
   /** Adds an item at the end. */
   async enqueue(value: Bytes, options: CallOptions = {}): Promise<void> {
-    options = usableOptions(options, arguments, 1, 'queue.enqueue(value, { timeoutMs })');
-    validateOptions(options, callOptionSchema, 'enqueue');
+    options = checkOptions(options, arguments, 1, 'queue.enqueue(value, { timeoutMs })', callOptionSchema);
     while (
       (await createKeyIfAbsent(this.client, keyWithPrefix(this.prefix, uniqueTimestampName()), value, options)) ===
       undefined

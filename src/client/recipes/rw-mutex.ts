@@ -18,7 +18,7 @@ import {
   leaveLockQueue,
   waitForTurn,
 } from '../concurrency/wait-queue.ts';
-import { callOptionSchema, validateOptions, waitOptionSchema } from '../known-options.ts';
+import { callOptionSchema, validateOptions, waitOptionSchema, checkOptions } from '../known-options.ts';
 import { LeaseExpiredError } from '../errors.ts';
 import { LockKeyMonitor } from '../concurrency/lock-key-monitor.ts';
 import { withLateWriteCleanup } from '../concurrency/late-writes.ts';
@@ -26,7 +26,7 @@ import { sendRepeatable } from '../failover/outage.ts';
 import { combineAbortSignals } from '../signals.ts';
 import { createKeyIfAbsent, keyWithPrefix, uniqueTimestampName } from './keys.ts';
 import { type Acquisition, cancelledError, PendingAcquisitions } from '../concurrency/pending-acquisitions.ts';
-import { checkArgumentCount, usableOptions } from '../checks/ignored-arguments.ts';
+import { checkArgumentCount } from '../checks/ignored-arguments.ts';
 
 /**
  * A distributed read-write lock: many readers or one writer. Each object is one holder, so create one for each
@@ -64,7 +64,7 @@ export class RWMutex {
    * caller leaves the wait queue.
    */
   lock(options: WaitOptions = {}): Promise<void> {
-    options = usableOptions(options, arguments, 0, 'rwMutex.lock({ signal })');
+    options = checkOptions(options, arguments, 0, 'rwMutex.lock({ signal })');
     return this.#pending.run(async (acquisition) => {
       validateOptions(options, waitOptionSchema, 'lock');
       await this.#acquire(acquisition, 'write/', '', options);
@@ -73,7 +73,7 @@ export class RWMutex {
 
   /** Waits until a shared (read) lock is acquired. @throws the same errors as `lock` */
   readLock(options: WaitOptions = {}): Promise<void> {
-    options = usableOptions(options, arguments, 0, 'rwMutex.readLock({ signal })');
+    options = checkOptions(options, arguments, 0, 'rwMutex.readLock({ signal })');
     return this.#pending.run(async (acquisition) => {
       validateOptions(options, waitOptionSchema, 'readLock');
       await this.#acquire(acquisition, 'read/', 'write/', options);
@@ -85,8 +85,7 @@ export class RWMutex {
    * ends one hold, and only one that finds no hold cancels the waiting calls.
    */
   async unlock(options: CallOptions = {}): Promise<void> {
-    options = usableOptions(options, arguments, 0, 'rwMutex.unlock({ timeoutMs })');
-    validateOptions(options, callOptionSchema, 'unlock');
+    options = checkOptions(options, arguments, 0, 'rwMutex.unlock({ timeoutMs })', callOptionSchema);
     const next = this.#holds.find((held) => !this.#leaving.has(held));
     if (next !== undefined) this.#leaving.add(next);
     const cancelled = next === undefined ? this.#pending.cancel() : [];
@@ -148,10 +147,10 @@ export class RWMutex {
       }
     };
     const joined = join();
-    let left: Promise<unknown> | undefined;
+    let leaving: Promise<unknown> | undefined;
     acquisition.leave = async () => {
       const revision = await joined.catch(() => undefined);
-      await (left ??= leaveLockQueue(this.#session, key, revision !== undefined));
+      await (leaving ??= leaveLockQueue(this.#session, key, revision !== undefined));
     };
     try {
       const revision = await joined;

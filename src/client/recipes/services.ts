@@ -5,7 +5,13 @@
  */
 import type { CallOptions } from '../../wire/channel.ts';
 import { checkClient, type Client } from '../client.ts';
-import { callOptionSchema, validateOptions, type OptionSchema, waitOptionSchema } from '../known-options.ts';
+import {
+  callOptionSchema,
+  validateOptions,
+  type OptionSchema,
+  waitOptionSchema,
+  checkOptions,
+} from '../known-options.ts';
 import type { WaitOptions } from '../concurrency/session.ts';
 import { EtcdError, isHistoryLost } from '../errors.ts';
 import { interruptibleGenerator } from '../interruptible-generator.ts';
@@ -14,7 +20,6 @@ import { keyWithPrefix } from './keys.ts';
 import type { View, ViewOptions } from '../view/view.ts';
 import { decideRecovery } from '../failover/retry.ts';
 import { checkJsonValue } from '../checks/json-values.ts';
-import { usableOptions } from '../checks/ignored-arguments.ts';
 
 /** How long an endpoint stays registered after its process crashes, in seconds. */
 const ttlSecondsDefault = 10;
@@ -60,7 +65,7 @@ export async function registerService(
   address: string,
   options: RegistrationOptions = {},
 ): Promise<Registration & AsyncDisposable> {
-  options = usableOptions(options, arguments, 3, 'registerService(client, name, address, { ttlSeconds, metadata })');
+  options = checkOptions(options, arguments, 3, 'registerService(client, name, address, { ttlSeconds, metadata })');
   checkClient(client, 'registerService');
   validateOptions(options, knownOptions, 'registerService');
   for (const [what, text] of Object.entries({ service, address }))
@@ -86,7 +91,7 @@ export async function listService(
   service: string,
   options: CallOptions = {},
 ): Promise<ServiceEndpoint[]> {
-  options = usableOptions(options, arguments, 2, 'listService(client, name, { timeoutMs })');
+  options = checkOptions(options, arguments, 2, 'listService(client, name, { timeoutMs })');
   checkClient(client, 'listService');
   validateOptions(options, callOptionSchema, 'listService');
   const { kvs } = await client.get(keyWithPrefix(service, '/'), { ...options, prefix: true });
@@ -99,7 +104,7 @@ export function watchService(
   service: string,
   options: WaitOptions = {},
 ): AsyncGenerator<ServiceEndpoint[], void, void> {
-  options = usableOptions(options, arguments, 2, 'watchService(client, name, { signal })');
+  options = checkOptions(options, arguments, 2, 'watchService(client, name, { signal })');
   checkClient(client, 'watchService');
   validateOptions(options, waitOptionSchema, 'watchService');
   return interruptibleGenerator(options.signal, (signal) => follow(client, service, signal));
@@ -153,7 +158,7 @@ export async function discoverService(
   service: string,
   options: WaitOptions = {},
 ): Promise<Service & Disposable> {
-  options = usableOptions(options, arguments, 2, 'discoverService(client, name, { signal })');
+  options = checkOptions(options, arguments, 2, 'discoverService(client, name, { signal })');
   checkClient(client, 'discoverService');
   validateOptions(options, waitOptionSchema, 'discoverService');
   let endpoints: readonly ServiceEndpoint[] | undefined;

@@ -21,7 +21,7 @@ import type { CallOptions } from '../../wire/channel.ts';
 import { checkTtl, type Bytes } from '../arguments.ts';
 import { checkClient, type Client } from '../client.ts';
 import { compare, op } from '../txn.ts';
-import { callOptionSchema, validateOptions, type OptionSchema, waitOptionSchema } from '../known-options.ts';
+import { callOptionSchema, type OptionSchema, waitOptionSchema, checkOptions } from '../known-options.ts';
 import type { WaitOptions } from '../concurrency/session.ts';
 import { isHistoryLost } from '../errors.ts';
 import { interruptibleGenerator } from '../interruptible-generator.ts';
@@ -31,7 +31,7 @@ import { recoverLostResponse, retryDuringOutage } from '../failover/outage.ts';
 import { decidePosition, ignoreRefusal, type SubscriberKeys, SubscriberPosition } from './topic-position.ts';
 import { RangeFollower } from '../range-follower.ts';
 import { readCurrentKey } from '../pages.ts';
-import { checkArgumentCount, usableOptions, ignoredError } from '../checks/ignored-arguments.ts';
+import { checkArgumentCount, ignoredError } from '../checks/ignored-arguments.ts';
 
 /** Messages that `trim` deletes in one transaction; members accept 128 operations, and `withLeasing` needs half. */
 const trimBatch = 64;
@@ -69,8 +69,7 @@ export class Topic {
 
   /** Publishes a message. With `ttl`, it is deleted after that many seconds, even if unread. */
   async publish(value: Bytes, options: CallOptions & { readonly ttl?: number | undefined } = {}): Promise<void> {
-    options = usableOptions(options, arguments, 1, 'topic.publish(value, { ttl })');
-    validateOptions(options, { ...callOptionSchema, ttl: true }, 'publish');
+    options = checkOptions(options, arguments, 1, 'topic.publish(value, { ttl })', { ...callOptionSchema, ttl: true });
     const { ttl, ...call } = options;
     if (ttl !== undefined) checkTtl(ttl);
     const grant = async (rest: CallOptions): Promise<bigint | undefined> =>
@@ -92,8 +91,7 @@ export class Topic {
    * @throws SupersededError
    */
   subscribe(subscriber: string, options: SubscribeOptions = {}): AsyncGenerator<Message, void, void> {
-    options = usableOptions(options, arguments, 1, 'topic.subscribe(name, { from })');
-    validateOptions(options, subscribeOptions, 'subscribe');
+    options = checkOptions(options, arguments, 1, 'topic.subscribe(name, { from })', subscribeOptions);
     if (typeof subscriber !== 'string' || subscriber === '') throw new TypeError('a subscriber needs a name');
     if (!['now', 'oldest'].includes(options.from ?? 'now'))
       throw ignoredError('the option from', "topic.subscribe(name, { from: 'oldest' }), or 'now'");
@@ -136,8 +134,7 @@ export class Topic {
 
   /** Removes a subscriber, so that `trim` no longer waits for it. */
   async unsubscribe(subscriber: string, options: CallOptions = {}): Promise<void> {
-    options = usableOptions(options, arguments, 1, 'topic.unsubscribe(name, { timeoutMs })');
-    validateOptions(options, callOptionSchema, 'unsubscribe');
+    options = checkOptions(options, arguments, 1, 'topic.unsubscribe(name, { timeoutMs })', callOptionSchema);
     const { position, subscription } = this.#keysOf(subscriber);
     await confirmDeletion(this.#client, position, this.#client.delete(position, options), options);
     // The name may be in use again by now.
@@ -153,8 +150,7 @@ export class Topic {
    * @returns the number of deleted messages
    */
   async trim(options: CallOptions = {}): Promise<number> {
-    options = usableOptions(options, arguments, 0, 'topic.trim({ timeoutMs })');
-    validateOptions(options, callOptionSchema, 'trim');
+    options = checkOptions(options, arguments, 0, 'topic.trim({ timeoutMs })', callOptionSchema);
     const behind = await this.#readLowestPosition(options);
     if (behind <= 0) return 0;
     const found = await this.#client.call(

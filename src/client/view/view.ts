@@ -1,7 +1,7 @@
 /** A live, typed copy of a prefix. `synchronizer.ts` keeps it current. */
 import { RpcError } from '../../api/status.ts';
 import { channelClosedStatus } from '../../wire/client/channel-options.ts';
-import { validateOptions, type OptionSchema, waitOptionSchema } from '../known-options.ts';
+import { validateOptions, type OptionSchema, waitOptionSchema, checkOptions } from '../known-options.ts';
 import { interruptibleGenerator } from '../interruptible-generator.ts';
 import { allowManyAbortListeners, combineAbortSignals } from '../signals.ts';
 import { ViewContents, type KeyChange, type ViewKeyUpdate } from './contents.ts';
@@ -10,7 +10,7 @@ import { type InvalidValueError, type ParseValue, createSchemaParser, type Stand
 import type { FollowSource, RangeState } from '../range-follower.ts';
 import type { KeyRange } from '../pages.ts';
 import { callListener } from '../call-listener.ts';
-import { checkArgumentCount, usableOptions } from '../checks/ignored-arguments.ts';
+import { checkArgumentCount } from '../checks/ignored-arguments.ts';
 
 /** The options of `Client.view`. Without `schema` or `parse`, values are strings. */
 export interface ViewOptions<T> {
@@ -154,7 +154,7 @@ export class View<T> implements Iterable<readonly [string, T]>, AsyncIterable<Vi
    * @throws the signal's reason; RpcError with the code Canceled when the view is closed
    */
   async waitFor(revision: number, options: { readonly signal?: AbortSignal | undefined } = {}): Promise<void> {
-    options = usableOptions(options, arguments, 1, 'view.waitFor(revision, { signal })');
+    options = checkOptions(options, arguments, 1, 'view.waitFor(revision, { signal })');
     if (!Number.isSafeInteger(revision))
       throw new TypeError(`the revision must be a whole number, not ${String(revision)}`);
     validateOptions(options, waitOptionSchema, 'waitFor');

@@ -1,7 +1,7 @@
 /** Reads the encryption keys that the flags name. */
 import { statSync } from 'node:fs';
 import { readLimitedFile } from '../../host/platform/read-limited.ts';
-import { decodeTextWithBom } from '../../base/text/file-text.ts';
+import { decodeSecretText } from '../../base/text/file-text.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import type { FlagsOf } from '../cli/spec.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
@@ -62,7 +62,7 @@ function keyLines(
 ): string[] {
   const file = inv.flags.string(flag);
   if (file === '') return [];
-  const text = decodeTextWithBom(readKeyFile(file));
+  const text = decodeSecretText(readKeyFile(file));
   if (isAgeText(text))
     throw new CommandError(
       ExitCode.InvalidInput,

@@ -5,7 +5,7 @@ import type { Manifest } from '../../backup/catalog.ts';
 const header = ['name', 'time', 'revision', 'size', 'version', 'cluster', 'encrypted'];
 
 /** The formats of the commands that print backups as rows. */
-export const manifestFormats = ['simple', 'json', 'table'];
+export const manifestFormats = ['simple', 'json', 'table', 'grid'];
 
 const row = (e: Manifest): string[] => [
   e.name,
@@ -46,6 +46,10 @@ export async function formatManifests(
 ): Promise<string> {
   const headings = showsHeadings ? `${header.join(', ').toUpperCase()}\n` : '';
   if (format === 'simple') return headings + manifests.map((e) => `${row(e).join(', ')}\n`).join('');
-  const { renderFittedBoxTable } = await import('../printers/box-table.ts');
-  return renderFittedBoxTable(header, manifests.map(row), process.stdout.columns);
+  const { renderBoxTable } = await import('../printers/box-table.ts');
+  return renderBoxTable(header, manifests.map(row), {
+    align: 'right',
+    columns: process.stdout.columns,
+    mayTranspose: true,
+  });
 }

@@ -35,10 +35,10 @@ export const backupRelistCommand = defineCommand({
       const backups = await import('../../backup/backups.ts');
       const { loadDecryptionKeyRing } = await import('./load-keys.ts');
       const keys = await loadDecryptionKeyRing(inv);
-      const lone = await backups.findBackupsWithoutManifest(storage, await storage.list());
+      const unlisted = await backups.findBackupsWithoutManifest(storage, await storage.list());
       const named = inv.args.map(backups.normalizeBackupName);
       for (const name of named)
-        if (!lone.includes(name))
+        if (!unlisted.includes(name))
           throw new BackupError(
             `${name} is not in ${storage.name}, or already has a manifest`,
             '`backup list` shows the available backups',
@@ -46,7 +46,7 @@ export const backupRelistCommand = defineCommand({
       const relisted: object[] = [];
       let failed = 0;
       // Rebuild the oldest manifest first, since a later backup's manifest refers to the backups before it.
-      for (const name of (named.length > 0 ? named : lone).sort())
+      for (const name of (named.length > 0 ? named : unlisted).sort())
         try {
           const manifest = await backups.rebuildManifest(storage, name, {
             keys,
@@ -67,7 +67,7 @@ export const backupRelistCommand = defineCommand({
         (await backups.readBackupCatalog(storage, files)).entries,
       ))
         writeStderr(`${text}\n`);
-      if (lone.length === 0) writeStderr('every backup has a manifest\n');
+      if (unlisted.length === 0) writeStderr('every backup has a manifest\n');
       await inv.printResult({ relisted, failed }, '');
       return failed === 0 ? 0 : ExitCode.Error;
     }),

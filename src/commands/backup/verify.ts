@@ -33,7 +33,6 @@ const verifyFlags = sortFlagsByName([
   {
     name: 'max-age',
     type: 'duration',
-    value: 'TIME',
     usage: 'check only that the newest restorable state is at most this old, such as 10m',
   },
   {

@@ -71,14 +71,19 @@ function walk(argv: readonly string[], flags: readonly FlagSpec[], found: (word:
   return -1;
 }
 
+export interface FoundCommand {
+  readonly path: CommandPath;
+  /** The words without the command's name. */
+  readonly argv: readonly string[];
+  /** The number of those that stood before the name. */
+  readonly leadingWords: number;
+}
+
 /** @throws UnknownCommand */
-export function findCommand(
-  root: CommandSpec,
-  argv: readonly string[],
-  lookup: Lookup,
-): { path: CommandPath; argv: readonly string[] } {
+export function findCommand(root: CommandSpec, argv: readonly string[], lookup: Lookup): FoundCommand {
   let path: CommandPath = { spec: root, parents: [] };
   let rest = argv;
+  let leadingWords = 0;
   for (;;) {
     const flags = flagsForCommand(path, lookup.globals, lookup.program);
     const [word] = positionalWords(rest, flags);
@@ -86,7 +91,7 @@ export function findCommand(
     const next = findSubcommand(path.spec, word);
     if (next === undefined) break;
     const at = walk(rest, flags, (w) => w === word);
-    if (at >= 0) rest = rest.filter((_, i) => i !== at);
+    if (at >= 0) [rest, leadingWords] = [rest.toSpliced(at, 1), at];
     path = { spec: next, parents: [...path.parents, path.spec] };
   }
   if (path.parents.length === 0) {
@@ -98,7 +103,7 @@ export function findCommand(
         suggestCommandNames(root, word),
       );
   }
-  return { path, argv: rest };
+  return { path, argv: rest, leadingWords };
 }
 
 /** The subcommand with this name, or the only one that begins with it. */

@@ -20,18 +20,12 @@ export function listCoreFirst(commands: readonly CommandSpec[]): CommandSpec[] {
 const availableColumns = ({ name }: Pick<CliProgram, 'name'>): number =>
   isEtcdToolName(name) ? Infinity : stdoutColumns();
 
-const typeWords: Readonly<Record<string, string>> = {
-  string: 'string',
-  strings: 'strings',
-  int: 'int',
-  uint: 'uint',
-  seconds: 'seconds',
-  duration: 'duration',
-  bool: '',
-};
+/** The placeholder for a flag's value. A flag of type `seconds` accepts a duration too. */
+export const formatPlaceholder = ({ value, type }: FlagSpec): string =>
+  value ?? (type === 'seconds' ? 'duration' : type);
 
 function toCommanderOption(flag: FlagSpec, withVariable: boolean): Option {
-  const value = flag.type === 'bool' ? '' : ` <${flag.value ?? typeWords[flag.type] ?? 'value'}>`;
+  const value = flag.type === 'bool' ? '' : ` <${formatPlaceholder(flag)}>`;
   const option = new Option(`${flag.short === undefined ? '' : `-${flag.short}, `}--${flag.name}${value}`, flag.usage);
   const notes = [];
   if (flag.default !== undefined && flag.default !== '' && !(flag.type === 'bool' && flag.default === 'false'))
@@ -67,7 +61,7 @@ class TreeHelp extends Help {
 }
 
 /** Converts commands to commander's format: names, arguments, flags and summaries. */
-export function toCommanderCommand(program: Pick<CliProgram, 'name'>, spec: CommandSpec, name: string): Command {
+function toCommanderCommand(program: Pick<CliProgram, 'name'>, spec: CommandSpec, name: string): Command {
   const command = new Command(name)
     .summary(spec.summary)
     .description([spec.summary, ...(spec.about ?? [])].join('\n\n'));
@@ -96,25 +90,60 @@ function formatUsage(spec: CommandSpec): string {
 
 /** The help text. `help`: complete; `usage`: the short form after a mistake. */
 export function formatCommandHelp(program: CliProgram, path: CommandPath, what: 'help' | 'usage'): string {
-  const command = toCommanderCommand(program, path.spec, formatCommandPath(program.name, path));
-  const inherited = path.parents.flatMap((p) => p.persistentFlags ?? []);
-  for (const flag of inherited) command.addOption(toCommanderOption(flag, true).helpGroup('Flags of the group:'));
-  if (isUtil(program))
-    for (const flag of program.globals) command.addOption(toCommanderOption(flag, false).helpGroup('Global flags:'));
+  const isRoot = path.parents.length === 0;
+  if (what === 'help' && !isRoot && !isEtcdToolName(program.name)) return formatOwnHelp(program, path);
+  const command = describeCommand(program, path, path.spec);
   if (what === 'usage') command.description('');
-  else if (path.parents.length === 0 && program.name !== 'etcdctl' && !isUtil(program))
+  else if (isRoot && program.name !== 'etcdctl' && !isUtil(program))
     command.description(formatIntroduction(program.name, availableColumns(program)));
   const body = command.helpInformation().trimEnd();
   const examples = what === 'help' ? examplesText(program, path.spec) : '';
-  const more =
-    path.spec.commands === undefined
-      ? ''
-      : `Use "${formatCommandPath(program.name, path)} [command] --help" for more information about a command.\n`;
   const pointer = isUtil(program)
     ? ''
     : `Use "${program.name} options" for a list of global command-line options (applies to all commands).\n`;
   const columns = availableColumns(program);
-  return `${wrapText(body, columns)}\n${examples}\n${wrapText(more + pointer, columns)}`;
+  return `${wrapText(body, columns)}\n${examples}\n${wrapText(pointToSubcommands(program, path) + pointer, columns)}`;
+}
+
+/** Under tsetcd's own name: the summary, the examples, the command's own flags, and then its description. */
+function formatOwnHelp(program: CliProgram, path: CommandPath): string {
+  const { spec } = path;
+  const { flags = [], about = [] } = spec;
+  const command = describeCommand(program, path, { ...spec, flags: flags.filter(({ isOutputFlag }) => !isOutputFlag) });
+  for (const option of command.options) if (option.long === '--help') option.hideHelp();
+  const [usage = '', ...lists] = command.description('').helpInformation().trimEnd().split('\n\n');
+  const columns = availableColumns(program);
+  const sharedFlags = isUtil(program) ? '' : pointToSharedFlags(program.name, flags);
+  const help = command.createHelp();
+  return `${[
+    wrapText(`${usage}\n\n${spec.summary}`, columns),
+    examplesText(program, spec).trim(),
+    wrapText(`${lists.join('\n\n')}\n${pointToSubcommands(program, path)}${sharedFlags}`.trim(), columns),
+    ...about.map((paragraph) => wrapText(help.boxWrap(paragraph, Math.min(columns, widthMax)), columns)),
+  ]
+    .filter((section) => section !== '')
+    .join('\n\n')}\n`;
+}
+
+/** Converts `spec`, with the flags that it inherits along `path`. */
+function describeCommand(program: CliProgram, path: CommandPath, spec: CommandSpec): Command {
+  const command = toCommanderCommand(program, spec, formatCommandPath(program.name, path));
+  const inherited = path.parents.flatMap((p) => p.persistentFlags ?? []);
+  for (const flag of inherited) command.addOption(toCommanderOption(flag, true).helpGroup('Flags of the group:'));
+  if (isUtil(program))
+    for (const flag of program.globals) command.addOption(toCommanderOption(flag, false).helpGroup('Global flags:'));
+  return command;
+}
+
+const pointToSubcommands = (program: CliProgram, path: CommandPath): string =>
+  path.spec.commands === undefined
+    ? ''
+    : `Use "${formatCommandPath(program.name, path)} [command] --help" for more information about a command.\n`;
+
+function pointToSharedFlags(program: string, flags: readonly FlagSpec[]): string {
+  const shown = flags.filter(({ isOutputFlag, name }) => isOutputFlag && !name.startsWith('proto-'));
+  if (shown.length === 0) return `Global flags: see "${program} options".`;
+  return `Output and global flags: see "${program} options" (${shown.map(({ name }) => `--${name}`).join(', ')}, …).`;
 }
 
 const formatIntroduction = (name: string, columns: number): string =>
@@ -144,9 +173,9 @@ function examplesText(program: Pick<CliProgram, 'name'>, spec: CommandSpec): str
 }
 
 /** Lists flags with their environment variables. */
-export function formatFlagsHelp(program: CliProgram): string {
+export function formatFlagsHelp(program: CliProgram, flags: readonly FlagSpec[]): string {
   const command = new Command().helpOption(false);
-  for (const flag of program.globals) command.addOption(toCommanderOption(flag, flag.tsetcdOnly !== true));
+  for (const flag of flags) command.addOption(toCommanderOption(flag, flag.tsetcdOnly !== true));
   const help = new TreeHelp(availableColumns(program));
   const termWidth = help.padWidth(command, help);
   return command.options

@@ -113,7 +113,6 @@ export const endpointHealthCommand = defineCommand({
     {
       name: 'wait',
       type: 'duration',
-      value: 'TIME',
       usage: 'keep trying for this long, such as 2m',
       allowsNegative: true,
       tsetcdOnly: true,

@@ -2,7 +2,6 @@
  * `cluster init --script-task`: reads and edits settings for the scripts in `deploy/cluster`. Those outlive the version
  * that wrote them, so a task must keep its behaviour.
  */
-import { isatty } from 'node:tty';
 import { OperationError } from '../../base/operation-error.ts';
 import { quote } from '../../base/text/quote.ts';
 import { quoteShellWord } from '../../base/text/shell-word.ts';
@@ -11,6 +10,7 @@ import type { DirectoryMember } from '../../ops/init/membership-plan.ts';
 import { protectedContextForFlags } from '../cli/connection/contexts.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { promptYesNo } from '../cli/terminal/confirm.ts';
+import { isTerminal } from '../process/caller.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 
@@ -93,7 +93,7 @@ async function addMembers(
 async function confirmIfProtected({ flags, program }: CommandInvocation, action: string): Promise<void> {
   const cluster = protectedContextForFlags(flags, program.env);
   if (cluster === undefined) return;
-  if (isatty(0) && isatty(2) && (await promptYesNo(`This will ${action}. Continue on ${cluster}?`))) return;
+  if (isTerminal(0) && isTerminal(2) && (await promptYesNo(`This will ${action}. Continue on ${cluster}?`))) return;
   throw new CommandError(
     ExitCode.Error,
     `did not ${action}: cluster ${cluster} is protected. Confirm on a terminal, or run tsetcd member add or member update with --yes`,

@@ -9,6 +9,7 @@ import { type MemberHealth } from '../../client/health/presence.ts';
 import { confirmationFlags, confirmWithPreview, type ConfirmationFlags } from '../cli/terminal/confirm.ts';
 import type { CommandInvocation } from '../cli/invocation.ts';
 import { rpcErrorToCommandError } from '../cli/errors/rpc-failure.ts';
+import { isTerminal } from '../process/caller.ts';
 import { badArgsError, CommandError, ExitCode } from '../process/exit.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 import { type FlagSpec, defineCommand } from '../cli/spec.ts';
@@ -138,7 +139,7 @@ async function confirmMembershipChange(
     const advice = planned.what === 'add' && change.isWorse ? '. --learner adds it without a vote' : '';
     return { members, present, change: { ...change, text: `${change.text}${advice}` } };
   };
-  const isWatched = process.stderr.isTTY === true;
+  const isWatched = isTerminal(2);
   const looksFirst = inv.isTsetcd && (isWatched || check !== undefined);
   // Log in first, so that a failed login stops the command. A failure of the health check below normally does not stop
   // it, since the cluster also validates the change.

@@ -37,7 +37,6 @@ export const clusterReplaceCommand = defineCommand({
       type: 'duration',
       allowsNegative: true,
       default: '15m',
-      value: 'TIME',
       usage: 'how long to wait for the new member; 0s does not wait',
     },
     { name: 'fewer-may-fail', type: 'bool', usage: "proceed even if this lowers the cluster's fault tolerance" },

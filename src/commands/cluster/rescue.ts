@@ -1,14 +1,7 @@
 import { resolve } from 'node:path';
-import type { Member } from '../../api/gen/etcdserverpb.ts';
-import { Maintenance } from '../../api/gen/methods.ts';
-import { RpcError } from '../../api/status.ts';
 import { humanBytes } from '../../base/text/human-bytes.ts';
 import { reasonOf } from '../../base/error-with-reason.ts';
 import { silentLog } from '../../base/log.ts';
-import { Client } from '../../client/client.ts';
-import { isGrpcProxyMemberList, fetchMemberList } from '../../client/health/member-list.ts';
-import type { MemberHealth } from '../../client/health/presence.ts';
-import { checkCluster } from '../../client/health/cluster-check.ts';
 import { secondConnectionOptions, unresolvableEndpoint } from '../cli/connection/client-options.ts';
 import { parseRevisionBump } from '../cli/flags/bump-flag.ts';
 import { promptYesNo, requireTerminal } from '../cli/terminal/confirm.ts';
@@ -24,22 +17,17 @@ import {
   isSecure,
   otherSettingsHint,
 } from '../../ops/start-commands.ts';
-import { listenForPeerConnection } from '../../ops/peer-listener.ts';
+import { checkSameCluster, checkUnchanged, isRescued, nameOf } from '../../ops/rescue/survivors.ts';
+import { isSurvivor, type PossiblyLiveMember, refuseLiveCluster } from '../../ops/rescue/decide.ts';
+import { collectRescueFacts } from '../../ops/rescue/collect-facts.ts';
 import type * as offlineTools from '../util/offline.ts';
 import type { RescueCopySpace, SurvivingMember } from '../util/offline.ts';
 import { defaultRevisionBump } from '../../api/revision-bump.ts';
 import type { OfflineToolContext } from '../../server/offline/tool-context.ts';
 import { runOfflineTool } from '../util/run-tool.ts';
 import { formatUnpaddedHexId } from '../../base/text/hex-id.ts';
-import { sleep } from '../../base/sleep.ts';
 import { processClock } from '../../host/process-clock.ts';
 import { hasMajority } from '../../base/majority.ts';
-import { quoteShellWord } from '../../base/text/shell-word.ts';
-
-/** Timeout for probing a member, ms. */
-const probeMs = 3000;
-/** Time for a new leader to learn the commit index, ms. */
-const newLeaderMs = 1000;
 
 const setupScriptHint =
   'With the files of `cluster init`, `admin/setup.sh --add-members` replaces member add and member update: see docs/runbooks/quorum-loss.md.';
@@ -47,6 +35,7 @@ const setupScriptHint =
 const rescueFlags = [
   {
     name: 'bump-revision',
+    isQuantity: true,
     type: 'uint',
     default: String(defaultRevisionBump),
     usage:
@@ -103,14 +92,14 @@ export const rescueCommand = defineCommand({
     if (walDir !== '' && args.length > 1)
       throw badArgsError('--wal-dir can only be used with a single data directory', 'walDirWithMultipleDataDirs');
     await inv.printer();
-    const left = await readSurvivors(inv, walDir);
-    const [newest] = left.found;
+    const survivors = await readSurvivors(inv, walDir);
+    const [newest] = survivors.found;
     if (newest === undefined) return 1;
-    checkSameCluster(left.found);
-    const doubts = await refuseLiveCluster(inv, newest, left.found);
+    checkSameCluster(survivors.found);
+    const doubts = await checkOtherMembers(inv, newest, survivors.found);
     const explain = inv.printsJson ? writeStderr : writeStdout;
     const result = { dataDir: newest.dataDir, memberId: newest.memberId.toString(16) };
-    explain(formatRescueReport(left, newest, doubts, bumpRevision));
+    explain(formatRescueReport(survivors, newest, doubts, bumpRevision));
     if (walDir !== '')
       explain(
         `  The log in ${walDir} is that of ${nameOf(newest, newest.memberId)}: check that ${newest.dataDir} is the same member's directory.\n`,
@@ -121,7 +110,7 @@ export const rescueCommand = defineCommand({
       requireTerminal(inv);
       if (!(await promptYesNo(`Force a new cluster with ${nameOf(newest, newest.memberId)} as its only member?`)))
         return 0;
-      await checkAgain(inv, walDir, left.found, doubts);
+      await checkAgain(inv, walDir, survivors.found, doubts);
     }
     const own = newest.members.find((m) => m.id === newest.memberId);
     const [peerUrls, clientUrls] = [own?.peerUrls ?? [], own?.clientUrls ?? []];
@@ -208,19 +197,10 @@ async function checkAgain(
   known: readonly PossiblyLiveMember[],
 ): Promise<void> {
   const { found } = await readSurvivors(inv, walDir);
-  const changed = found.find((s) => {
-    const then = before.find((b) => b.dataDir === s.dataDir);
-    return then?.lastIndex !== s.lastIndex || then.lastTerm !== s.lastTerm;
-  });
-  if (changed !== undefined)
-    throw new CommandError(
-      ExitCode.Error,
-      `nothing was done: ${nameOf(changed, changed.memberId)} (${changed.dataDir}) was started while this prompt was open. Stop it, and run the command again`,
-      { reason: 'memberStartedMeanwhile' },
-    );
+  checkUnchanged(before, found);
   const [newest] = found;
   if (newest === undefined) return;
-  const doubts = await refuseLiveCluster(inv, newest, found);
+  const doubts = await checkOtherMembers(inv, newest, found);
   confirmAbandonedMembers(
     inv,
     doubts.filter(({ who }) => !known.some((d) => d.who === who)),
@@ -233,67 +213,11 @@ async function checkAgain(
  */
 const resolveDotSegments = (dir: string): string => (/(^|\/)\.\.?\/*$/.test(dir) ? resolve(dir) : dir);
 
-const isRescued = ({ rescuedFrom }: SurvivingMember): boolean => rescuedFrom !== undefined;
-
-function nameOf({ members }: SurvivingMember, id: bigint): string {
-  const name = members.find((m) => m.id === id)?.name ?? '';
-  return name === '' ? formatUnpaddedHexId(id) : quoteIfUnprintable(argumentToBytes(name));
-}
-
-/** @throws CommandError */
-function checkSameCluster(found: readonly SurvivingMember[]): void {
-  const [first] = found;
-  for (const [i, s] of found.entries()) {
-    if (s.clusterId !== first?.clusterId)
-      throw badArgsError(
-        `${s.dataDir} belongs to cluster ${formatUnpaddedHexId(s.clusterId)}, and ${first?.dataDir} to ${formatUnpaddedHexId(first?.clusterId ?? 0n)}`,
-        'dataDirsOfDifferentClusters',
-      );
-    const twin = found.slice(0, i).find((o) => o.memberId === s.memberId);
-    if (twin !== undefined)
-      throw badArgsError(
-        `${s.dataDir} and ${twin.dataDir} belong to the same member: pass only the newer copy`,
-        'dataDirsOfSameMember',
-      );
-  }
-  const removed = found.find((s) => s.removed.has(s.memberId));
-  if (removed !== undefined)
-    throw new CommandError(
-      ExitCode.Error,
-      `nothing was done: ${nameOf(removed, removed.memberId)} (${removed.dataDir}) was removed from its cluster, and cannot be used. The other members may have later writes, so look for their data directories first. ` +
-        `If nothing else is left, start a new cluster with the removed member's data: tsetcd util snapshot restore ${quoteShellWord(`${removed.dataDir}/member/snap/db`)} --skip-hash-check --data-dir NEW --bump-revision=${defaultRevisionBump} --mark-compacted`,
-      { reason: 'survivorRemoved' },
-    );
-  // Two raft logs are comparable only while their members belong to the same cluster, so check whether one member has
-  // removed the other.
-  for (const s of found)
-    for (const other of found)
-      if (s.removed.has(other.memberId)) {
-        const [own, left] = [nameOf(s, s.memberId), nameOf(other, other.memberId)];
-        throw new CommandError(
-          ExitCode.Error,
-          `nothing was done: for ${own} (${s.dataDir}), ${left} (${other.dataDir}) is no longer a member. ` +
-            `Either ${left} was removed, or an earlier rescue forced ${own} into a new cluster. Each may have writes that the other lacks, and only one can be kept, so pass only the directory that you want to keep. ` +
-            `If nothing was written on ${own} since that rescue, pass the copy that the rescue saved (${s.dataDir}.before-rescue or ${s.dataDir}/before-rescue) instead of ${s.dataDir}`,
-          { reason: 'survivorsDiverged' },
-        );
-      }
-}
-
-/** A member that may still run, and the reason for that assumption. */
-interface PossiblyLiveMember {
-  readonly who: string;
-  readonly why: string;
-}
-
 /**
- * Refuses the rescue if the cluster is still serving, or if any member is running, since that member may have the
- * newest raft log.
- *
  * @returns the members whose state is unknown
- * @throws CommandError if a member is running
+ * @throws OperationError if a member is running
  */
-async function refuseLiveCluster(
+async function checkOtherMembers(
   inv: CommandInvocation<RescueFlags>,
   newest: SurvivingMember,
   found: readonly SurvivingMember[],
@@ -301,184 +225,13 @@ async function refuseLiveCluster(
   const options = await inv.clientOptions();
   // Probe only endpoints that the user gave. The default endpoint is this machine's own member, which is stopped.
   const isNamed = inv.flags.given('endpoints') || inv.flags.given('discovery-srv');
-  const { members, unknownEndpoints } = await checkCluster(
-    { ...options, endpoints: isNamed ? options.endpoints.filter((e) => e !== unresolvableEndpoint) : [] },
-    {
-      timeoutMs: probeMs,
-      clusterId: newest.clusterId,
-      members: newest.members.map((m) => ({
-        ID: m.id,
-        name: m.name,
-        peerURLs: [...m.peerUrls],
-        clientURLs: [...m.clientUrls],
-        isLearner: m.isLearner,
-      })),
-    },
-  );
-  const known = members.map((m) => ({ ...m, who: nameOf(newest, m.id) }));
-  const answers = [...known, ...unknownEndpoints.map((s) => ({ ...s, who: 'a member', takesPart: undefined }))];
-  const isServing = (m: Pick<MemberHealth, 'status' | 'takesPart'>): boolean =>
-    m.status === undefined ? m.takesPart === true : m.status.leader !== 0n;
-  // A member that only its peers can reach has no endpoint to show in the message.
-  const serving = answers.find((m) => isServing(m) && m.endpoint !== undefined) ?? answers.find(isServing);
-  // This command holds the locks of these data directories, so their members are stopped.
-  const isHere = (id: bigint): boolean => found.some((s) => s.memberId === id);
-  if (serving !== undefined) {
-    const now = await fetchCurrentMembers(inv, [serving, ...answers.filter(isServing)]);
-    const at =
-      serving.endpoint === undefined
-        ? `${serving.who} is active in the cluster, according to its peers`
-        : `the cluster has a leader, according to ${serving.who} at ${serving.endpoint}`;
-    const servingIds = [
-      ...(now ?? []).map((m) => m.ID),
-      ...answers.filter(isServing).flatMap((m) => m.status?.header?.memberId ?? []),
-    ];
-    const hasLeft = (s: SurvivingMember): boolean => isRescued(s) || servingIds.some((id) => s.removed.has(id));
-    // Decide whether the survivor's commit index can be compared with the running leader's. It cannot if the survivor
-    // was restarted with `--force-new-cluster`: it then removed the serving members and committed entries of its own. A
-    // survivor that this command rescued earlier can still be compared.
-    const isComparable = isRescued(newest) || !hasLeft(newest);
-    if (wasBootstrappedAgain(newest, now) || (isComparable && (await isLeaderBehind(inv, newest, answers))))
-      throw new CommandError(
-        ExitCode.Error,
-        `${at}, but the cluster was bootstrapped again without the data in ${newest.dataDir}, which may be the only copy. ` +
-          'To continue with the data in that directory, stop the running members and run this command again; all writes since the new bootstrap are then lost. ' +
-          // The message advises replacing the member because an etcd member that starts empty alongside restored
-          // members never gets their data unless it is re-added.
-          `To continue with the running cluster's data, keep ${newest.dataDir}, and replace ${nameOf(newest, newest.memberId)}: tsetcd cluster replace`,
-        { reason: 'clusterBootstrappedAgain' },
-      );
-    const isOut = now !== undefined && !now.some((m) => isHere(m.ID));
-    const alone = found.find(hasLeft);
-    if (alone !== undefined)
-      throw new CommandError(
-        ExitCode.Error,
-        `${at}: there is nothing to rescue. ${rejoinInstructions(inv, alone, isOut)}`,
-        { reason: 'survivorLeftCluster' },
-      );
-    throw new CommandError(
-      ExitCode.Error,
-      `${at}: there is nothing to rescue. ${
-        isOut
-          ? `The cluster is running without ${found.map((s) => nameOf(newest, s.memberId)).join(', ')}: never start a removed member with its old data. Rejoin with an empty data directory (tsetcd server --join), and keep ${found.map((s) => s.dataDir).join(', ')}. ` +
-            'If the others have lost their data and bootstrapped the cluster again, stop them instead, and run this command again'
-          : 'Start this member again with its data, or replace it: tsetcd cluster replace'
-      }`,
-      { reason: isOut ? 'clusterRunsWithoutSurvivor' : 'clusterHasLeader' },
-    );
-  }
-  const running = answers.find((m) => m.status !== undefined);
-  if (running !== undefined)
-    throw new CommandError(
-      ExitCode.Error,
-      `${running.who} at ${running.endpoint} still runs, and its log may be the newest: stop it, and include its data directory`,
-      { reason: 'memberStillRunning' },
-    );
-  const others = known.filter((m) => m.mayLive && !isHere(m.id));
-  const doubts = [
-    ...others,
-    ...unknownEndpoints.map((s) => ({ who: `an unidentified member at ${s.endpoint}`, why: s.why })),
-  ];
-  // The other members may be running at new addresses that the survivor does not know. To detect them, listen on the
-  // survivor's peer URLs, to which they would keep connecting.
-  if (newest.members.some((m) => !isHere(m.id))) {
-    const url = await listenForPeerConnection(newest.members.filter((m) => isHere(m.id)).flatMap((m) => m.peerUrls));
-    if (url !== undefined)
-      doubts.push({
-        who: 'another member',
-        why: `the peer URL ${url} still receives connections, so that member is probably running`,
-      });
-  }
-  return doubts.map(({ who, why }) => ({
-    who,
-    why: quoteIfUnprintable(argumentToBytes(why)),
-  }));
-}
-
-/**
- * Explains how a member that was forced into a new cluster can rejoin its former cluster, which is still serving.
- * @param isOut  whether that cluster no longer lists the member
- */
-function rejoinInstructions({ flags }: CommandInvocation<RescueFlags>, alone: SurvivingMember, isOut: boolean): string {
-  const { dataDir, rescuedFrom: copy } = alone;
-  const name = nameOf(alone, alone.memberId);
-  const danger = `Do not start ${name} with ${dataDir}: it was forced into a new cluster, and could stop the running members.`;
-  const back = isOut
-    ? `let ${name} join with an empty data directory: tsetcd server --join`
-    : `replace ${name}: tsetcd cluster replace`;
-  if (copy === undefined || isOut)
-    return (
-      `${danger} This member and the running cluster may each have writes that the other lacks. ` +
-      `To continue with the running cluster's data, keep ${dataDir}, and ${back}. To continue with this data (${dataDir}), stop the running members first`
-    );
-  return `${danger} Start it with the copy from before the rescue, ${copy}${flags.string('wal-dir') === '' ? '' : ` and ${copy}.wal`}: then no write is lost. Also change the path in the member's service configuration`;
-}
-
-/**
- * The current members of the cluster; undefined if no endpoint reports them, as behind a gRPC proxy, which lists
- * itself.
- */
-async function fetchCurrentMembers(
-  inv: CommandInvocation,
-  serving: readonly Pick<MemberHealth, 'endpoint'>[],
-): Promise<readonly Member[] | undefined> {
-  const endpoints = [...new Set(serving.flatMap(({ endpoint }) => endpoint ?? []))];
-  if (endpoints.length === 0) return undefined;
-  try {
-    const options = secondConnectionOptions(await inv.clientOptions(), endpoints);
-    const { members } = await fetchMemberList(options, probeMs);
-    return isGrpcProxyMemberList(members) ? undefined : members;
-  } catch (error) {
-    if (error instanceof RpcError) return undefined;
-    throw error;
-  }
-}
-
-/**
- * Whether the running cluster was bootstrapped again without the data of the surviving member `newest`. Such a cluster
- * lists the survivor as never started. If the survivor had replaced one of the initial members, the cluster lists that
- * initial member as never started instead.
- */
-function wasBootstrappedAgain(newest: SurvivingMember, now: readonly Member[] | undefined): boolean {
-  const own = newest.members.find((m) => m.id === newest.memberId);
-  const there = now?.find((m) => m.ID === newest.memberId);
-  if (there === undefined) return now?.some((m) => m.clientURLs.length === 0 && newest.removed.has(m.ID)) === true;
-  return there.clientURLs.length === 0 && own !== undefined && own.clientUrls.length > 0;
-}
-
-/**
- * Whether the leader's commit index is below the survivor's, so that the leader cannot have the survivor's data. A new
- * leader needs a moment to learn the commit index, so it is queried twice.
- */
-async function isLeaderBehind(
-  inv: CommandInvocation,
-  newest: SurvivingMember,
-  answers: readonly Pick<MemberHealth, 'endpoint' | 'status'>[],
-): Promise<boolean> {
-  const leader = answers.find(({ status }) => status !== undefined && status.leader === status.header?.memberId);
-  if (leader?.endpoint === undefined || (leader.status?.raftIndex ?? 0) >= newest.commit) return false;
-  await sleep(processClock, newLeaderMs);
-  const again = await queryEndpoint(inv, leader.endpoint, (client) =>
-    client.call(Maintenance.status, {}, { timeoutMs: probeMs }),
-  );
-  return again !== undefined && again.leader === again.header?.memberId && again.raftIndex < newest.commit;
-}
-
-/** Queries one member; undefined if it does not respond. */
-async function queryEndpoint<T>(
-  inv: CommandInvocation,
-  endpoint: string,
-  call: (client: Client) => Promise<T>,
-): Promise<T | undefined> {
-  const client = new Client(secondConnectionOptions(await inv.clientOptions(), [endpoint]));
-  try {
-    return await call(client);
-  } catch (error) {
-    if (error instanceof RpcError) return undefined;
-    throw error;
-  } finally {
-    client.close();
-  }
+  const facts = await collectRescueFacts(newest, found, {
+    client: { ...options, endpoints: isNamed ? options.endpoints.filter((e) => e !== unresolvableEndpoint) : [] },
+    clientAt: (endpoints) => secondConnectionOptions(options, endpoints),
+    clock: processClock,
+  });
+  refuseLiveCluster(facts, inv.flags.string('wal-dir') !== '');
+  return facts.doubts.map(({ who, why }) => ({ who, why: quoteIfUnprintable(argumentToBytes(why)) }));
 }
 
 /** @throws CommandError unless the user has confirmed that these members may be abandoned */
@@ -502,13 +255,12 @@ function formatRescueReport(
   bumpRevision: number,
 ): string {
   const name = (id: bigint): string => nameOf(newest, id);
-  const isHere = (m: { readonly id: bigint }): boolean => found.some((s) => s.memberId === m.id);
   const namesOf = (members: SurvivingMember['members']): string =>
     members
       .map((m) => name(m.id))
       .sort()
       .join(', ');
-  const down = newest.members.filter((m) => !isHere(m));
+  const down = newest.members.filter((m) => !isSurvivor(found, m.id));
   const downNames = namesOf(down);
   const silent = namesOf(down.filter((m) => !doubts.some(({ who }) => who === name(m.id))));
   const voters = newest.members.filter((m) => !m.isLearner);

@@ -1,5 +1,6 @@
 import { KV } from '../../api/gen/methods.ts';
 import { confirmationFlags, confirmWithPreview } from '../cli/terminal/confirm.ts';
+import { isTerminal } from '../process/caller.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { writeStdout, writeStderr } from '../process/output.ts';
 import { defineCommand } from '../cli/spec.ts';
@@ -34,7 +35,7 @@ export const compactionCommand = defineCommand({
     );
     const preview = async (): Promise<ActionPreview> => {
       const { header } = await inv.call(KV.range, { key: new Uint8Array(1), countOnly: true });
-      if (inv.flags.bool('dry-run') && process.stderr.isTTY === true) writeStderr(`Warning: ${compactionWarning}\n`);
+      if (inv.flags.bool('dry-run') && isTerminal(2)) writeStderr(`Warning: ${compactionWarning}\n`);
       return { action: `compact the history before revision ${revision}; the newest is ${header?.revision ?? 0}` };
     };
     if (!(await confirmWithPreview(inv, preview))) return;

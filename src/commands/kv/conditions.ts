@@ -18,7 +18,7 @@ export const conditionFlags = [
     name: 'if-rev',
     type: 'int',
     value: 'REV',
-    usage: 'change the key only if this is its mod revision; otherwise exit with status 1',
+    usage: "only if this is the key's mod revision; else exit with status 1",
     tsetcdOnly: true,
   },
   {
@@ -27,7 +27,7 @@ export const conditionFlags = [
     value: 'VALUE',
     carriesValue: true,
     empty: 'allowed',
-    usage: 'change the key only if it exists and has this value; otherwise exit with status 1',
+    usage: 'only if the key exists with this value; else exit with status 1',
     tsetcdOnly: true,
   },
 ] as const satisfies readonly FlagSpec[];
@@ -77,11 +77,14 @@ export function unmetConditionError(now: KeyValue | undefined, condition: Condit
     return condition.modRevision === 0
       ? refused('the key exists', 'keyExists')
       : refused(`the key was changed at revision ${now.modRevision}`, 'keyChanged');
-  return equalBytes(trimFinalNewlines(now.value), trimFinalNewlines(condition.value))
+  return differsInLineEnd(now.value, condition.value)
     ? refused('the value differs only in a final newline, which $(…) drops', 'keyChanged')
     : refused('the key has another value', 'keyChanged');
 }
 
-const newline = '\n'.charCodeAt(0);
-const trimFinalNewlines = (value: Uint8Array): Uint8Array =>
-  value.subarray(0, value.findLastIndex((byte) => byte !== newline) + 1);
+const trimLineEnds = (value: Uint8Array): Uint8Array =>
+  value.subarray(0, value.findLastIndex((byte) => byte !== 0x0a && byte !== 0x0d) + 1);
+
+/** Whether two values differ only in the LF or CRLF at their ends, as after `echo ready | tsetcd put KEY`. */
+export const differsInLineEnd = (a: Uint8Array, b: Uint8Array): boolean =>
+  !equalBytes(a, b) && equalBytes(trimLineEnds(a), trimLineEnds(b));

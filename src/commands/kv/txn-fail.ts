@@ -1,4 +1,4 @@
-/** `txn --fail`: names the comparisons that were false. */
+/** `txn --fail` and `--interactive`: names the comparisons that were false. */
 import type { TxnRequest } from '../../api/gen/etcdserverpb.ts';
 import { KV } from '../../api/gen/methods.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
@@ -15,9 +15,12 @@ const probedOpsMax = 100;
  * Runs a transaction, and prints its response. The failure branch may change the compared keys, so the comparisons
  * cannot be repeated afterwards. That branch gets a probe for each: an empty transaction, which sees the earlier state.
  * Probes also keep a member without a quorum from answering with stale data when the branches are empty.
- * @throws CommandError if a comparison is false
+ * @returns the error that names the false comparisons, if there are any
  */
-export async function commitOrFail(inv: CommandInvocation, request: MessageInit<TxnRequest>): Promise<void> {
+export async function commitWithProbes(
+  inv: CommandInvocation,
+  request: MessageInit<TxnRequest>,
+): Promise<CommandError | undefined> {
   const { compare = [], failure = [] } = request;
   const fits = compare.length + failure.length <= probedOpsMax;
   const probes = fits ? compare.map((one) => ({ requestTxn: { compare: [one] } })) : [];
@@ -26,10 +29,10 @@ export async function commitOrFail(inv: CommandInvocation, request: MessageInit<
     if (probes.length === 0 || !isTxnTooLarge(error)) throw error;
     return inv.call(KV.txn, request);
   });
-  if (response.succeeded) return inv.print('txn', response);
-  const results = response.responses.splice(failure.length).map(({ responseTxn }) => responseTxn?.succeeded);
+  const probed = response.succeeded ? [] : response.responses.splice(failure.length);
   inv.print('txn', response);
-  throw falseComparisonError(request, results);
+  const results = probed.map(({ responseTxn }) => responseTxn?.succeeded);
+  return response.succeeded ? undefined : falseComparisonError(request, results);
 }
 
 /** @param results  of a dry run, by comparison. @throws CommandError unless all are true */

@@ -8,6 +8,7 @@ import { findCommand } from '../cli/find-command.ts';
 import { FlagError, HelpRequested } from '../cli/flags/flag-errors.ts';
 import { ParsedFlags } from '../cli/flags/flags.ts';
 import {
+  cutComment,
   InvalidEscapeError,
   splitLineIntoWords,
   unclosedQuoteAt,
@@ -102,7 +103,7 @@ export function parseInteractiveCompare(line: string): MessageInit<Compare> {
     throw new TxnLineError(operatorAt, 'expected one of the operators =, !=, < and >');
   const valueAt = cursor.at;
   const value = cursor.text(/[^ \t]+/y, 'expected a value; write "" for an empty one');
-  if (cursor.at < line.length)
+  if (cursor.at < line.length && !/^\s#/.test(line.slice(cursor.at - 1)))
     throw new TxnLineError(cursor.at, 'unexpected text: write one compare per line, and a value with spaces in quotes');
   try {
     return parseCompare(`${target}(${quote(key)}) ${operator} ${quote(value)}`);
@@ -113,7 +114,8 @@ export function parseInteractiveCompare(line: string): MessageInit<Compare> {
 }
 
 /** Parses a `put`, `get` or `del` line. @throws TxnLineError */
-export function parseInteractiveRequestOp(line: string): MessageInit<RequestOp> {
+export function parseInteractiveRequestOp(typed: string): MessageInit<RequestOp> {
+  const line = withErrorPosition(0, () => cutComment(typed, 'txn'));
   const unclosed = unclosedQuoteAt(line);
   if (unclosed >= 0) throw new TxnLineError(unclosed, 'this quote is not closed');
   const starts = wordStartOffsets(line);
@@ -142,7 +144,9 @@ export function parseInteractiveRequestOp(line: string): MessageInit<RequestOp> 
     );
   if (name === 'put' && value === undefined && !flags.bool('ignore-value'))
     throw new TxnLineError(line.length, 'expected a value; write "" for an empty one');
-  return withErrorPosition(starts[1] ?? 0, () => parseTxnRequestOp(key === undefined ? `${line} ""` : line));
+  return withErrorPosition(starts[1] ?? 0, () =>
+    parseTxnRequestOp(key === undefined ? `${line} ""` : line, { isTsetcd: true }),
+  );
 }
 
 /** Finds the key that is being typed in a condition. @throws CommandError */

@@ -16,7 +16,7 @@ import {
   findComparedKey,
   findRequestKey,
 } from './txn-lines.ts';
-import { displayWidth } from '../cli/terminal/line-completion.ts';
+import { displayWidth } from '../../base/text/display-width.ts';
 import { describeRangeWithCount, isRange } from './txn-preview.ts';
 
 interface Section<T> {
@@ -107,6 +107,7 @@ class TxnPrompt {
       const text = await this.#line(section.prompt, (line) => this.#complete(section, line));
       const line = trimGoWhitespace(text);
       if (line === '') return items;
+      if (line.startsWith('#')) continue;
       try {
         const item = section.parse(line, items);
         items.push(item);
@@ -138,7 +139,7 @@ class TxnPrompt {
     return { at: found.lastAt, word, choices, kind: 'argument' };
   }
 
-  /** A second word after `del` is easily taken for a second key, or is the rest of an unquoted one. */
+  /** A range may have more keys than the user expects. */
   readonly #announceRange = async ({ requestDeleteRange: range }: MessageInit<RequestOp>): Promise<void> => {
     if (range !== undefined && isRange(range))
       writeStdout(

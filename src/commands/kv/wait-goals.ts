@@ -8,6 +8,7 @@ import type { RpcCaller } from '../../bulk/txn-splitter.ts';
 import type { Client } from '../../client/client.ts';
 import { followKey, type FollowOptions, RangeFollower } from '../../client/range-follower.ts';
 import { clientClock } from '../../client/timers.ts';
+import { differsInLineEnd } from './conditions.ts';
 import type { KeyRange } from './key-range.ts';
 
 /** A member counts by walking the keys, so a busy range is counted at most this often, ms. */
@@ -32,6 +33,7 @@ export function keyGoal(
 ): WaitGoal {
   const observe = (kv: KeyValue | undefined): Observation => ({
     isMet: kv === undefined ? isDeleted : !isDeleted && (value === undefined || equalBytes(kv.value, value)),
+    ...(kv && value && differsInLineEnd(kv.value, value) && { found: 'that value, except for a final newline' }),
   });
   return {
     check: async (caller) => observe((await caller.call(KV.range, { key })).kvs[0]),

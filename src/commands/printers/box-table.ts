@@ -5,6 +5,7 @@
 import Table from 'cli-table3';
 import { escapesControlChars } from '../process/output.ts';
 import { escapeTextForTerminal } from '../../base/text/quote.ts';
+import { type TableCells, transposeTable, wrapTable } from './table-layout.ts';
 
 /** The library takes about 0.2 ms for a row, which is noticed only in longer tables. */
 const shortRowsMax = 50;
@@ -16,48 +17,40 @@ type Row = readonly string[];
 export interface BoxTableStyle {
   /** Alignment of the cells. */
   readonly align: 'left' | 'right';
-  /** Whether the header is in capitals; default true. */
-  readonly capitals?: boolean;
+  /** The terminal's width, to which the table is fitted; by default, any width. */
+  readonly columns?: number | undefined;
+  /** Whether the rows are few and wide, such as members, and may become columns. Their words then stay whole. */
+  readonly mayTranspose?: boolean;
 }
 
-/**
- * Renders a table to fit a terminal that is `columns` characters wide. If the table is too wide, tries these steps in
- * order: drop the columns that are all empty or `false`; transpose the table; give each row its own table.
- */
-export function renderFittedBoxTable(
-  header: readonly string[],
-  rows: readonly (readonly string[])[],
-  columns = Infinity,
-): string {
-  const whole = renderBoxTable(header, rows);
-  const fits = (text: string): boolean => text.indexOf('\n') <= columns;
-  if (fits(whole) || rows.length === 0) return whole;
-  const informative = header.map((_, i) => i).filter((i) => rows.some((row) => row[i] !== '' && row[i] !== 'false'));
-  const kept = (row: readonly string[]): string[] => informative.map((i) => row[i] ?? '');
-  const narrow = renderBoxTable(kept(header), rows.map(kept));
-  if (fits(narrow)) return narrow;
-  const turned = (some: readonly (readonly string[])[]): string => {
-    const [[corner = '', ...names] = [], ...lines] = informative.map((i) => [
-      (header[i] ?? '').toUpperCase(),
-      ...some.map((row) => row[i] ?? ''),
-    ]);
-    return renderBoxTable([corner, ...names], lines, { align: 'right', capitals: false });
-  };
-  const all = turned(rows);
-  return fits(all) ? all : rows.map((row) => turned([row])).join('');
-}
-
+/** Renders a table. One that is too wide for the terminal is wrapped or transposed, or else each row gets its own. */
 export function renderBoxTable(
   header: readonly string[],
-  rows: readonly (readonly string[])[],
-  style: BoxTableStyle = { align: 'right' },
+  rows: readonly Row[],
+  { align, columns = 0, mayTranspose = false }: BoxTableStyle = { align: 'right' },
 ): string {
   // Escape before the widths are measured.
   const shown = escapesControlChars(1) ? escapeTextForTerminal : (cell: string): string => cell;
-  const titles = header.map((title) => shown(style.capitals === false ? title : title.toUpperCase()));
+  const titles = header.map((title) => shown(title.toUpperCase()));
   // As in etcd's tables, spaces at the ends of cells are removed.
-  const cells = rows.map((row) => row.map((cell) => shown(style.align === 'right' ? cell.trim() : cell)));
-  return `${(rows.length > shortRowsMax ? drawLongTable : drawTable)(titles, cells, style.align).join('\n')}\n`;
+  const cells = rows.map((row) => row.map((cell) => shown(align === 'right' ? cell.trim() : cell)));
+  const draw = ([head = [], ...body]: TableCells): string =>
+    `${(body.length > shortRowsMax ? drawLongTable : drawTable)(head, body, align).join('\n')}\n`;
+  const whole = [titles, ...cells];
+  // A terminal without a size has no columns.
+  if (columns === 0) return draw(whole);
+  const layouts = mayTranspose && rows.length > 0 ? [whole, transposeTable(whole)] : [whole];
+  const fitted = layouts.flatMap((layout) =>
+    [wrapTable(layout, columns, !mayTranspose)].filter((table) => table !== undefined),
+  );
+  const unwrapped = fitted.find((table) => layouts.includes(table));
+  if (unwrapped !== undefined) return draw(unwrapped);
+  const [shortest] = fitted.map(draw).sort((a, b) => a.split('\n').length - b.split('\n').length);
+  if (shortest !== undefined) return shortest;
+  const records = (rows.length === 0 ? [[]] : cells).map((row) => transposeTable([titles, row]));
+  return records
+    .map((record) => draw(wrapTable(record, columns, false) ?? wrapTable(record, columns, true) ?? record))
+    .join('');
 }
 
 /** Returns the lines of a table. */

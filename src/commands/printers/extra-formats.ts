@@ -1,5 +1,5 @@
 /**
- * Formats that etcdctl does not have: `grid` (tables for all lists) and `jsonl` (one JSON line per
+ * Formats that etcdctl does not have: `grid` (tables for all lists, also for `table` under the name tsetcd) and `jsonl` (one JSON line per
  * item).
  */
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
@@ -28,12 +28,13 @@ const textMax = 8 * 1024 * 1024;
 const cellText = (cell: TableCell): string => (typeof cell === 'string' ? cell : quoteIfUnprintable(cell));
 
 export function gridFormat(options: PrintOptions): OutputFormat {
+  const style = { align: 'left', columns: options.columns } as const;
   const grid = (header: readonly string[], rows: readonly (readonly TableCell[])[]): void =>
     options.page(
       renderBoxTable(
         header,
         rows.map((row) => row.map(cellText)),
-        { align: 'left' },
+        style,
       ),
     );
   const columns = options.pairColumns ?? defaultColumns;
@@ -44,7 +45,7 @@ export function gridFormat(options: PrintOptions): OutputFormat {
     let text = '';
     let drawn = false;
     const draw = (): void => {
-      text += renderBoxTable(titles, rows, { align: 'left' });
+      text += renderBoxTable(titles, rows, style);
       rows = [];
       drawn = true;
       if (text.length >= textMax) show();

@@ -1,6 +1,6 @@
 /** `-w table`, for the four lists that etcdctl prints as tables. */
 import { formatDuration } from '../../base/duration.ts';
-import { renderBoxTable, renderFittedBoxTable } from './box-table.ts';
+import { renderBoxTable } from './box-table.ts';
 import { endpointStatusCells } from './simple.ts';
 import type { OutputFormat } from './response-kinds.ts';
 import { formatUnpaddedHexId } from '../../base/text/hex-id.ts';
@@ -31,7 +31,7 @@ export const endpointStatusHeader = [
   'downgrade enabled',
 ];
 
-/** Prints a table. `wide` marks a table that should be fitted to the terminal's width. */
+/** Prints a table. `wide` marks a table that may be transposed to fit the terminal. */
 type DrawTable = (header: readonly string[], rows: readonly (readonly string[])[], wide: boolean) => void;
 
 export function createEtcdctlTableFormat(draw: DrawTable, bytes?: (size: number) => string): OutputFormat {
@@ -77,6 +77,6 @@ export function createEtcdctlTableFormat(draw: DrawTable, bytes?: (size: number)
 
 export function tableFormat(options: PrintOptions): OutputFormat {
   return createEtcdctlTableFormat((header, rows, wide) =>
-    options.page(wide ? renderFittedBoxTable(header, rows, options.columns) : renderBoxTable(header, rows)),
+    options.page(renderBoxTable(header, rows, { align: 'right', columns: options.columns, mayTranspose: wide })),
   );
 }

@@ -3,6 +3,7 @@ import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import { parseJsonTree, type JsonTree } from '../../decode/json-text.ts';
 import { templateMarkPrefix } from '../../decode/template-marks.ts';
 import { resolveTemplateMarks } from '../../template/decoded-fields.ts';
+import { isTerminal } from '../process/caller.ts';
 import { CommandError, ExitCode } from '../process/exit.ts';
 import { BufferedStdout } from '../process/output.ts';
 import { createJsonLineFormat, formatMessageJson, jsonStyleFromOptions } from './json.ts';
@@ -11,8 +12,9 @@ import type { OutputTemplate } from '../../template/output-template.ts';
 import type { PrintOptions } from './print-options.ts';
 import { argumentToBytes } from '../../base/text/quote.ts';
 
-/** Maximum number of bytes of keys and values in memory, for expressions that need all of them. */
+/** Limits for expressions that need all keys and values in memory. A pair also takes about 2.5 kB itself. */
 const bufferedBytesMax = 64 * 1024 * 1024;
+const bufferedKeysMax = 500_000;
 
 export function templateOutputFormat(options: PrintOptions, rendering: OutputTemplate): OutputFormat {
   const style = { ...jsonStyleFromOptions(options), utf8: true };
@@ -20,7 +22,7 @@ export function templateOutputFormat(options: PrintOptions, rendering: OutputTem
     const tree = parseJsonTree(json);
     return json.includes(templateMarkPrefix) ? resolveTemplateMarks(tree) : tree;
   };
-  const terminal = process.stdout.isTTY === true;
+  const terminal = isTerminal(1);
   const finish = (out: BufferedStdout, text: string): void => {
     // As in kubectl, only the template or JSONPath expression adds newlines. On a terminal, add a final one so that the
     // shell prompt starts on its own line.
@@ -38,7 +40,7 @@ export function templateOutputFormat(options: PrintOptions, rendering: OutputTem
           all.push(kv);
           bytes += kv.key.length + kv.value.length;
         }
-        if (bytes > bufferedBytesMax)
+        if (bytes > bufferedBytesMax || all.length > bufferedKeysMax)
           throw new CommandError(
             ExitCode.Error,
             'too much data to hold in memory for this expression: request fewer keys (--limit), or use a single range over .kvs, which is streamed',

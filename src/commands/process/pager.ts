@@ -1,7 +1,7 @@
 /** Shows long tables in a pager, if standard output is a terminal. */
-import { isatty } from 'node:tty';
 import { escapeTextForTerminal } from '../../base/text/quote.ts';
 import { defaultPager, isCommandNotFoundStatus, shellCommand } from '../../host/platform/commands.ts';
+import { isTerminal, requireOwnProcess } from './caller.ts';
 import { writeStdout } from './output.ts';
 
 export interface PagerOptions {
@@ -12,13 +12,14 @@ export interface PagerOptions {
 
 /** The command of the pager; undefined for none. An empty PAGER disables it. */
 export function resolvePagerCommand({ env, wanted }: PagerOptions): string | undefined {
-  if (!wanted || !isatty(1) || env['TERM'] === 'dumb') return undefined;
+  if (!wanted || !isTerminal(1) || env['TERM'] === 'dumb') return undefined;
   const { PAGER: pager = defaultPager } = env;
   return pager.trim() === '' || pager.trim() === 'cat' ? undefined : pager;
 }
 
 /** Prints a text, in the pager if there is one and the text is longer than the screen. */
 export function printWithPager(text: string, pager: string | undefined, env: NodeJS.ProcessEnv): void {
+  if (pager !== undefined) requireOwnProcess();
   const rows = process.stdout.rows ?? 24;
   if (pager === undefined || text.split('\n').length <= rows) return writeStdout(text);
   const { spawnSync } = process.getBuiltinModule('node:child_process');

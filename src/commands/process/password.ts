@@ -2,9 +2,9 @@
  * Asks for a password on the terminal without showing it. Without a terminal, reads a line of
  * standard input.
  */
-import { isatty } from 'node:tty';
 import { raiseSignal } from '../../host/platform/signals.ts';
 import { openTerminalInput } from '../../host/platform/terminal.ts';
+import { isTerminal } from './caller.ts';
 import { canceledError, CommandError, ExitCode } from './exit.ts';
 import { stdin } from './input.ts';
 import { announceOutput, writeStderr, writeStdout } from './output.ts';
@@ -22,7 +22,7 @@ export function editHiddenText(typed: string, key: string): string {
 
 /** @throws CommandError when there is no input */
 export async function askPassword(prompt: string): Promise<string> {
-  if (!isatty(0)) {
+  if (!isTerminal(0)) {
     writeStdout(prompt);
     const line = stdin.next() ?? stdin.rest();
     writeStdout('\n');

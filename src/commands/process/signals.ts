@@ -1,9 +1,9 @@
 /** Signal handling for commands that must release something before they exit. */
 import { fstatSync, readSync } from 'node:fs';
 import { basename } from 'node:path';
-import { isatty } from 'node:tty';
 import { parentIgnoresHangup, raiseSignal } from '../../host/platform/signals.ts';
 import { signalDebounceMs } from '../../host/process.ts';
+import { isTerminal } from './caller.ts';
 import { canceledError } from './exit.ts';
 
 let isTerminating = false;
@@ -170,7 +170,7 @@ export function exitOnHangup(): void {
 /** GNU `nohup` replaces a terminal on standard input by /dev/null, opened for writing. */
 function hasUnreadableInput(): boolean {
   try {
-    if (!isatty(0) && fstatSync(0).isCharacterDevice()) readSync(0, new Uint8Array(1));
+    if (!isTerminal(0) && fstatSync(0).isCharacterDevice()) readSync(0, new Uint8Array(1));
     return false;
   } catch (error) {
     return (error as NodeJS.ErrnoException).code === 'EBADF';

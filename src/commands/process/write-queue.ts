@@ -14,6 +14,8 @@ const retryMs = 10;
 export const joinedBytesMax = { bulk: 64 * 1024, records: 4096 } as const;
 /** After this many bytes, one write goes through a thread, so that a long backlog does not hold the event loop. */
 const directBytesMax = 1024 * 1024;
+/** Memory that a waiting item takes in addition to its bytes. It dominates in a backlog of small watch events. */
+const itemBytes = 200;
 export type WriteMode = keyof typeof joinedBytesMax;
 
 /** The caller limits the queue, by `bytes`. */
@@ -47,11 +49,11 @@ export class WriteQueue {
     else queueMicrotask(() => this.#writeItems());
   }
 
-  /** Resolves when at most `bytes` are left, or after the time limit. */
+  /** Resolves when what is left takes at most `bytes` of memory, or after the time limit. */
   async waitUntilAtMost(bytes: number, timeoutMs = Infinity): Promise<void> {
     let isLate = false;
     const timer = timeoutMs === Infinity ? undefined : setTimeout(() => ((isLate = true), this.#notify()), timeoutMs);
-    const isOver = (): boolean => isLate || this.bytes <= bytes;
+    const isOver = (): boolean => isLate || this.bytes + this.#items.length * itemBytes <= bytes;
     while (!isOver()) await new Promise<void>((resolve) => this.#wake.push(resolve));
     clearTimeout(timer);
   }

@@ -253,11 +253,11 @@ async function listenerTls(flags: ParsedFlags<GrpcProxyFlags>, log: Log): Promis
   let certFile = flags.string('cert-file');
   let keyFile = flags.string('key-file');
   const trustedCaFile = flags.string('trusted-ca-file');
-  const made = certFile === '' && keyFile === '' && trustedCaFile === '' && flags.bool('auto-tls');
-  if (certFile === '' && keyFile === '' && trustedCaFile === '' && !made) return undefined;
+  const isSelfSigned = certFile === '' && keyFile === '' && trustedCaFile === '' && flags.bool('auto-tls');
+  if (certFile === '' && keyFile === '' && trustedCaFile === '' && !isSelfSigned) return undefined;
   const { TlsFiles } = await import('../../host/tls/tls-files.ts');
   try {
-    if (made) {
+    if (isSelfSigned) {
       const { ensureSelfSignedCert } = await import('../../host/tls/self-signed.ts');
       const directory = `${flags.string('data-dir')}/fixtures/proxy`;
       ({ certFile, keyFile } = await ensureSelfSignedCert(
@@ -281,7 +281,7 @@ async function listenerTls(flags: ParsedFlags<GrpcProxyFlags>, log: Log): Promis
       ciphers: toOpenSslCipherList(flags.strings('listen-cipher-suites')),
       minVersion: version(flags, 'tls-min-version') ?? 'TLSv1.2',
       maxVersion: version(flags, 'tls-max-version'),
-      selfSigned: made,
+      selfSigned: isSelfSigned,
       log,
     });
   } catch (error) {

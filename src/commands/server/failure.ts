@@ -1,6 +1,5 @@
 /** The log lines and exit status of a member that cannot start or continue. */
 import { errnoText } from '../../base/text/errno-text.ts';
-import { isatty } from 'node:tty';
 import { StoreCorruptError } from '../../store/backend.ts';
 import type { LogFields } from '../../base/log.ts';
 import { DiskError } from '../../base/disk.ts';
@@ -17,6 +16,7 @@ import { serverUsageText } from '../../server/config/usage.ts';
 import { DataInconsistencyError } from '../../server/maintenance/corruption.ts';
 import { BackendFormatError } from '../../store/revlog/log-backend.ts';
 import { WalError } from '../../server/wal/errors.ts';
+import { isTerminal } from '../process/caller.ts';
 import { formatListenError, addressInUseMessage } from '../process/daemon.ts';
 import { escapeTextForTerminal } from '../../base/text/quote.ts';
 import { UnsupportedPlatformError } from '../../host/disk/file-lock.ts';
@@ -72,7 +72,7 @@ export function startupFailure(log: HostLog, error: unknown, called: string, adv
     log.warn('do not reuse discovery token; generate a new one to bootstrap a cluster');
   } else if (error instanceof JoinError) {
     fatal('cannot join the cluster', { event: 'joinFailed', error, ...reasonField(error) });
-    if (isatty(2)) process.stderr.write(escapeTextForTerminal(`\nCannot join the cluster: ${error.message}\n`));
+    if (isTerminal(2)) process.stderr.write(escapeTextForTerminal(`\nCannot join the cluster: ${error.message}\n`));
   }
   // etcd gives no details about invalid token options.
   else if (error instanceof AuthTokenOptionsError)
@@ -114,7 +114,7 @@ export function startupFailure(log: HostLog, error: unknown, called: string, adv
           : {}),
       },
     );
-    if (taken !== undefined && isatty(2)) process.stderr.write(`\n${taken}\n`);
+    if (taken !== undefined && isTerminal(2)) process.stderr.write(`\n${taken}\n`);
   } else
     fatal('failed to start', {
       event: 'startFailed',

@@ -1,4 +1,5 @@
 import { findSubcommand } from '../cli/find-command.ts';
+import { isEtcdToolName } from '../cli/invocation.ts';
 import { writeStderr, writeStdout } from '../process/output.ts';
 import { type CommandPath, defineCommand } from '../cli/spec.ts';
 import { ExitCode } from '../process/exit.ts';
@@ -50,6 +51,10 @@ export const optionsCommand = defineCommand({
   ],
   async run(inv) {
     const { formatFlagsHelp } = await import('../cli/help.ts');
-    writeStdout(`The following options can be passed to any command:\n\n${formatFlagsHelp(inv.program)}`);
+    const { program } = inv;
+    writeStdout(`The following options can be passed to any command:\n\n${formatFlagsHelp(program, program.globals)}`);
+    if (isEtcdToolName(program.name)) return;
+    const { outputFlags } = await import('../cli/flags/output-flags.ts');
+    writeStdout(`\nOutput flags of the commands that print values:\n\n${formatFlagsHelp(program, outputFlags)}`);
   },
 });

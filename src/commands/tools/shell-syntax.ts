@@ -5,7 +5,13 @@ import { findCommand, flagsForCommand } from '../cli/find-command.ts';
 import { ParsedFlags } from '../cli/flags/flags.ts';
 import type { CliProgram } from '../cli/invocation.ts';
 import { findTrait } from '../cli/spec.ts';
-import { findJoinedWords, listTypedWords, trimGoWhitespace, unclosedQuoteAt } from '../cli/terminal/words.ts';
+import {
+  cutComment,
+  findJoinedWords,
+  listTypedWords,
+  trimGoWhitespace,
+  unclosedQuoteAt,
+} from '../cli/terminal/words.ts';
 import { badArgsError } from '../process/exit.ts';
 
 /** The start of a redirection, a pipe or a further command, or a continuation in the middle of a line. */
@@ -16,18 +22,12 @@ const hereDocument = /^<<(<|-?['"]?\w*['"]?$)/;
 const ownAssignment = /^(ETCDCTL|TSETCD)_\w+=/;
 const limitation = '`shell` has no redirections, pipes or command lists';
 
-/** `put colour #fff` has no comment: within a line, only a lone `#` begins one. */
-function removeComment(typed: readonly string[]): readonly string[] {
-  const at = typed.findIndex((word, i) => (i === 0 ? word.startsWith('#') : word === '#'));
-  return at < 0 ? typed : typed.slice(0, at);
-}
-
 /** Returns a line without its final lone backslash; undefined if it does not continue. @throws CommandError */
 export function cutContinuation(line: string): string | undefined {
   const text = trimGoWhitespace(line);
   if (!text.endsWith('\\') || unclosedQuoteAt(text, 'shell') >= 0) return undefined;
-  const typed = listTypedWords(text);
-  return removeComment(typed)[typed.length - 1] === '\\' ? line.slice(0, line.lastIndexOf('\\')) : undefined;
+  if (cutComment(text, 'shell') !== text) return undefined;
+  return listTypedWords(text, 'shell').at(-1) === '\\' ? line.slice(0, line.lastIndexOf('\\')) : undefined;
 }
 
 /** Removes the leading assignments that only repeat the shell's own variables, as those of a printed undo do. */
@@ -43,6 +43,7 @@ export function removeOwnAssignments(line: string, env: NodeJS.ProcessEnv): stri
 
 /**
  * Returns a warning if an unquoted word that looks like shell syntax is taken as text.
+ * @param line  without its comment
  * @param words  those of the line, without quotes and the program's name
  * @throws CommandError if such a word would turn one key into a range, or a POSIX shell would split the line differently
  */
@@ -55,7 +56,7 @@ export function checkShellSyntax(program: CliProgram, line: string, words: reado
   if (words[0] === 'export' && /^[A-Z_][A-Z\d_]*=/.test(words[1] ?? ''))
     return "this is tsetcd's `export` of keys: `shell` sets no variables";
   if (!/[<>&|;`$\\'"]/.test(line)) return undefined;
-  const typed = removeComment(listTypedWords(line));
+  const typed = listTypedWords(line, 'shell');
   checkWordBoundaries(line, typed);
   if (typed.some((word) => hereDocument.test(word)))
     throw badArgsError(
@@ -82,7 +83,7 @@ function checkWordBoundaries(line: string, typed: readonly string[]): void {
   // In `put k C:\tmp\ --lease 1`, the backslash ends a value.
   const isFlagAfterBackslash = (i: number): boolean =>
     /\\$/.test(typed[i - 1] ?? '') && /^--?[a-z]/.test(typed[i] ?? '');
-  const at = findJoinedWords(line).find((i) => i < typed.length && typed[i - 1] !== '\\' && !isFlagAfterBackslash(i));
+  const at = findJoinedWords(line).find((i) => typed[i - 1] !== '\\' && !isFlagAfterBackslash(i));
   // The words may be secrets.
   if (at !== undefined)
     throw badArgsError(

@@ -1,5 +1,5 @@
-import { isatty } from 'node:tty';
 import { majorMinorVersion, etcdServerVersion, versionBanner } from '../../base/version.ts';
+import { isTerminal } from '../process/caller.ts';
 import { writeStdout } from '../process/output.ts';
 import { defineCommand } from '../cli/spec.ts';
 import { runtimeVersionSuffix } from '../../host/platform/runtime.ts';
@@ -25,6 +25,6 @@ export const versionCommand = defineCommand({
   run(inv) {
     // For `tsetcd util`, print the program name `tsetcd`.
     writeStdout(formatVersionOutput(inv.programName.replace(/ util$/, '')));
-    if (inv.isTsetcd && isatty(1)) writeStdout(`Release: ${versionBanner}${runtimeVersionSuffix}\n`);
+    if (inv.isTsetcd && isTerminal(1)) writeStdout(`Release: ${versionBanner}${runtimeVersionSuffix}\n`);
   },
 });

@@ -70,10 +70,14 @@ export interface OfflineToolResult {
   readonly header: readonly string[];
 }
 
+function readToolFormat({ flags, isTsetcd }: CommandInvocation): string {
+  const format = flags.string('write-out');
+  return isTsetcd && format === 'grid' ? 'table' : format;
+}
+
 /** @throws CommandError for a format that etcdutl does not support */
 export async function printOfflineToolResult(inv: CommandInvocation, finding: OfflineToolResult): Promise<void> {
-  const format = inv.flags.string('write-out');
-  switch (format) {
+  switch (readToolFormat(inv)) {
     case 'simple':
       return writeStdout(`${finding.simple.join(', ')}\n`);
     case 'json':
@@ -82,7 +86,10 @@ export async function printOfflineToolResult(inv: CommandInvocation, finding: Of
       return writeStdout(finding.fields.map(([name, value]) => `"${name}" : ${value}\n`).join(''));
     case 'table': {
       const { renderBoxTable } = await import('../printers/box-table.ts');
-      return writeStdout(renderBoxTable(finding.header, [finding.simple]));
+      const columns = inv.isTsetcd ? process.stdout.columns : undefined;
+      return writeStdout(
+        renderBoxTable(finding.header, [finding.simple], { align: 'right', columns, mayTranspose: true }),
+      );
     }
     case 'protobuf':
       throw new CommandError(ExitCode.BadFeature, 'protobuf not supported as output format');
@@ -93,6 +100,6 @@ export async function printOfflineToolResult(inv: CommandInvocation, finding: Of
 
 /** Refuses an unknown format before the work is done. @throws CommandError */
 export function checkToolOutputFormat(inv: CommandInvocation): void {
-  if (!['simple', 'json', 'fields', 'table', 'protobuf'].includes(inv.flags.string('write-out')))
+  if (!['simple', 'json', 'fields', 'table', 'protobuf'].includes(readToolFormat(inv)))
     throw new CommandError(ExitCode.BadFeature, 'unsupported output format');
 }

@@ -4,7 +4,7 @@ import { diffKeyValues } from '../../bulk/key-value-diff.ts';
 import { findEtcdErrorName } from '../../bulk/txn-splitter.ts';
 import { fetchRevisionAtTime, toTimeQuery } from '../../bulk/revision-at-time.ts';
 import { clusterCallTimeoutMs, effectiveUserName } from '../access.ts';
-import { listSentChanges, parseBatch, planId, readSorted, summarizeBatch } from '../batch-plans.ts';
+import { grantsNewLeases, listSentChanges, parseBatch, planId, readSorted, summarizeBatch } from '../batch-plans.ts';
 import { BadRequest, parseJsonBytes, parseWireRange, rangesCover } from '../bytes.ts';
 import { isConnectedToOtherCluster } from '../cluster-identity.ts';
 import type { Job } from '../jobs.ts';
@@ -36,8 +36,8 @@ async function listVisibleJobs(visitor: VisitorContext, isWanted: (job: Job) => 
   return jobs.filter((_, i) => isVisible[i]);
 }
 
-function summarizeJob({ spec: { id, batch, revision }, state, done }: Job): KeyBatchJobSummary {
-  return { id, batch: summarizeBatch(batch), revision, state, done };
+function summarizeJob({ spec: { id, batch, revision }, state, done, unsure }: Job): KeyBatchJobSummary {
+  return { id, batch: summarizeBatch(batch), revision, state, done, unsure };
 }
 
 export async function handleListInterrupted(request: VisitorContext): Promise<ConsoleResponse<'interrupted'>> {
@@ -47,7 +47,7 @@ export async function handleListInterrupted(request: VisitorContext): Promise<Co
 export async function handleListRecent(request: ConsoleRequest<'recent'>): Promise<ConsoleResponse<'recent'>> {
   const { access, signal } = request;
   const options = { timeoutMs: clusterCallTimeoutMs, signal };
-  const jobs = await listVisibleJobs(request, ({ done, state }) => done > 0 || state === 'interrupted');
+  const jobs = await listVisibleJobs(request, ({ done, unsure }) => done + unsure > 0);
   const changes = await mapWithConcurrency(jobs.toReversed(), checksAtOnce, async (job) => {
     const { batch, revision, time } = job.spec;
     const key = chooseReadableKey(access, parseBatch(batch).reads[0]?.key);
@@ -55,7 +55,7 @@ export async function handleListRecent(request: ConsoleRequest<'recent'>): Promi
     const read = access.client.call(KV.range, { ...oldest, serializable: true }, options);
     // Only compaction matters here. Other errors are reported when the user opens the diff.
     const isCompacted = (await read.catch(findEtcdErrorName)) === 'compacted' && job.recorded === undefined;
-    return { ...summarizeJob(job), time, isCompacted };
+    return { ...summarizeJob(job), time, isCompacted, notUndone: job.notUndone };
   });
   return { changes };
 }
@@ -65,7 +65,7 @@ export async function handleJobDiff(request: ConsoleRequest<'jobDiff'>): Promise
   const [job] = await listVisibleJobs(request, ({ spec }) => spec.plan === plan);
   if (job === undefined) throw new BadRequest('the console no longer has a record of this change');
   const diffs = new KeyDiffCollector();
-  for await (const change of listSentChanges(job, request)) diffs.addChange(change);
+  for await (const change of listSentChanges(job, request)) diffs.addChange(change, grantsNewLeases(job.spec.batch));
   return diffs.list;
 }
 
@@ -85,14 +85,18 @@ export async function handleCompare(request: ConsoleRequest<'compare'>): Promise
   return { ...diffs.list, same };
 }
 
-/** Asks the members for the latest revision at a given time, as `rollback --to` does. */
+/**
+ * Asks the members for the last revision of a second, so that a time from a key's history includes that version.
+ * `rollback --to` stops before the second, since scripts note the time just before a change.
+ */
 export async function handleRevisionAt(request: ConsoleRequest<'revisionAt'>): Promise<ConsoleResponse<'revisionAt'>> {
   const { access, params } = request;
   const second = requireUintField(params.second, 'the time');
   const members = { endpoints: access.client.endpoints, tls: access.network.tls };
   const userClockAheadMs =
     params.nowMs === undefined ? 0 : requireUintField(params.nowMs, "the browser's time") - request.clock.wall();
-  const time = { ...toTimeQuery({ epochMs: second * 1000 }), userClockAheadMs };
+  const { when } = toTimeQuery({ epochMs: second * 1000 });
+  const time = { ...toTimeQuery({ epochMs: (second + 1) * 1000 }), when, userClockAheadMs };
   const { revision } = await fetchRevisionAtTime(members, time);
   return { revision };
 }

@@ -5,8 +5,9 @@ import { reportsStalledDisk } from '../../client/health/observation.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import type { ClusterAccess } from '../access.ts';
 import type { ClusterProblem } from '../protocol.ts';
-import { fetchMemberList, rootCauseMessage, reachableMemberUrls } from './cluster.ts';
+import { rootCauseMessage, reachableMemberUrls } from './cluster.ts';
 import { mapWithConcurrency } from '../../bulk/map-concurrently.ts';
+import { fetchCurrentMembers } from '../../client/health/member-list.ts';
 
 const statusMs = 2_000;
 /** Maximum number of endpoints queried when one reports no leader. */
@@ -197,7 +198,7 @@ async function noteAddresses(
     return;
   }
   if ((known?.at ?? -Infinity) + addressesMs > now) return;
-  const members = await fetchMemberList(access, options).catch(() => []);
+  const members = await fetchCurrentMembers(access.client, options).catch(() => []);
   // Keep no failover URLs for a single-member cluster: it has no other member. Its URL could also lead to a different
   // cluster unnoticed, since all single-member clusters with default flags have the same ID.
   const urls = members.length === 1 ? [] : members.flatMap((m) => reachableMemberUrls(access, m));

@@ -1,6 +1,5 @@
 /** Asks each member for its status, and reports problems. */
-import type { Member, MemberListResponse, StatusResponse } from '../../api/gen/etcdserverpb.ts';
-import { Cluster } from '../../api/gen/methods.ts';
+import type { Member, StatusResponse } from '../../api/gen/etcdserverpb.ts';
 import { Code, RpcError } from '../../api/status.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { CallOptions } from '../../wire/channel.ts';
@@ -19,6 +18,7 @@ import { Usage, type UsageResponse } from '../../api/gen/tsetcdpb.ts';
 import type { ClientLoad } from '../../api/client-load.ts';
 import { mapWithConcurrency } from '../../bulk/map-concurrently.ts';
 import { describeUrlProblem, findUndialableMemberUrls } from '../../base/text/member-url.ts';
+import { fetchCurrentMembers } from '../../client/health/member-list.ts';
 
 /** Timeout of a status call, ms. A healthy member responds immediately. */
 const statusMs = 2_000;
@@ -78,20 +78,6 @@ async function findAlternateEndpoints(access: ClusterAccess, options: CallOption
   });
 }
 
-/** Reads the member list linearizably or, without a leader, from one member's local state. */
-export async function fetchMemberList(access: ClusterAccess, options: CallOptions): Promise<Member[]> {
-  const list = (linearizable: boolean): Promise<MemberListResponse> =>
-    access.client.call(Cluster.memberList, { linearizable }, options);
-  // A member without a leader blocks the linearizable request until it times out.
-  const withoutLeader = async (): Promise<MemberListResponse> => {
-    const { leader } = await access.client.status(options);
-    if (leader !== 0n) throw new Error('there is a leader');
-    return list(false);
-  };
-  const { members } = await Promise.any([list(true), withoutLeader()]).catch(() => list(false));
-  return members;
-}
-
 function toMemberStatus(s: StatusResponse, tookMs: number): MemberStatus {
   return {
     version: s.version,
@@ -141,7 +127,7 @@ export async function handleClusterState({
       return { ...line, unreachable: rootCauseMessage(error) };
     }
   };
-  const known = await fetchMemberList(access, options);
+  const known = await fetchCurrentMembers(access.client, options);
   let members = await mapWithConcurrency(known, memberCallConcurrency, fetchStatus);
   if (access.detours.size === 0 && members.some((m) => m.unreachable !== undefined)) {
     await findAlternateEndpoints(access, options);

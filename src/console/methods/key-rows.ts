@@ -9,7 +9,7 @@ import { clusterCallTimeoutMs, type ClusterAccess } from '../access.ts';
 import {
   idToHex,
   mergeOverlappingRanges,
-  parseHexIdField,
+  parseLeaseIdField,
   parseJsonBytes,
   parseWireRange,
   toJsonBytes,
@@ -90,7 +90,7 @@ async function fetchTtls(
   if (leases.size === 0) return ttls;
   const options = { timeoutMs: clusterCallTimeoutMs, signal };
   const reading = mapWithConcurrency([...leases], callsAtOnce, async (lease) => {
-    ttls[lease] = (await access.client.leaseTimeToLive(parseHexIdField(lease, 'a lease'), options)).TTL;
+    ttls[lease] = (await access.client.leaseTimeToLive(parseLeaseIdField(lease), options)).TTL;
   });
   await failFastWithoutLeader(access, options, reading).catch(() => undefined);
   return ttls;

@@ -1,11 +1,13 @@
 /** Reads a key, and writes it unless it was modified concurrently. */
 import { randomUUID } from 'node:crypto';
 import { KV, Lease } from '../../api/gen/methods.ts';
+import { markRequired } from '../../api/optional-call.ts';
 import { compare, op } from '../../client/txn.ts';
 import { mayWriteHaveApplied } from '../../client/failover/retry.ts';
 import { clusterCallTimeoutMs, effectiveUserName, createCaller } from '../access.ts';
 import { parseBatch, planId } from '../batch-plans.ts';
-import { BadRequest, parseJsonBytes, parseHexIdField, toJsonKeyValue } from '../bytes.ts';
+import { BadRequest, parseJsonBytes, parseLeaseIdField, toJsonKeyValue } from '../bytes.ts';
+import { isKnownRestricted, isKnownUnreadable } from '../known-permissions.ts';
 import { readRangeWithStaleFallback } from '../reads.ts';
 import { detectValueKind } from '../values.ts';
 import type { ConsoleResponse } from '../protocol.ts';
@@ -13,16 +15,20 @@ import { requireUintField, type ConsoleRequest } from './request.ts';
 import { failFastWithoutLeader } from './cluster-health.ts';
 import { describeLockOut, LeaseOwnerCheck, type LeaseRisk } from '../../bulk/auth/lease-owners.ts';
 import { classifyLockKey } from '../../bulk/lock-key.ts';
+import { toOptionalCaller } from '../../bulk/txn-splitter.ts';
+import { findLeaseRenewers } from '../../bulk/locks/find-renewers.ts';
 import { LeaseReuseChecker } from '../../bulk/undo.ts';
 
 export async function handleGetKey({ access, params, signal }: ConsoleRequest<'key'>): Promise<ConsoleResponse<'key'>> {
   const name = parseJsonBytes(params.key, 'the key');
   const options = { timeoutMs: clusterCallTimeoutMs, signal };
   const revision = params.revision === undefined ? 0 : requireUintField(params.revision, 'the revision');
+  // The page leaves a key that is no longer readable, so the user must have named this one.
+  const isNeed = isKnownUnreadable(access, { key: name, rangeEnd: new Uint8Array() });
   const { kvs, header } =
-    revision === 0
+    revision === 0 && !isNeed
       ? await readRangeWithStaleFallback(access, { key: name }, signal)
-      : await access.client.call(KV.range, { key: name, revision }, options);
+      : await access.client.call(KV.range, { key: name, revision }, isNeed ? markRequired(options) : options);
   const [kv] = kvs;
   const now = header?.revision ?? 0;
   if (kv === undefined) return { revision: now, kind: 'text' };
@@ -44,7 +50,7 @@ export async function handleLeaseTtl({
 }: ConsoleRequest<'left'>): Promise<ConsoleResponse<'left'>> {
   const { TTL } = await access.client.call(
     Lease.leaseTimeToLive,
-    { ID: parseHexIdField(params.lease, 'the lease') },
+    { ID: parseLeaseIdField(params.lease) },
     { timeoutMs: clusterCallTimeoutMs, signal },
   );
   return { ttl: TTL };
@@ -53,8 +59,23 @@ export async function handleLeaseTtl({
 export async function handleMayReuseLease(
   request: ConsoleRequest<'mayReuseLease'>,
 ): Promise<ConsoleResponse<'mayReuseLease'>> {
-  const lease = parseHexIdField(request.params.lease, 'the lease');
-  return { isReusable: (await new LeaseReuseChecker(createCaller(request)).findBlocker(lease)) === undefined };
+  const lease = parseLeaseIdField(request.params.lease);
+  return {
+    isReusable: (await new LeaseReuseChecker(toOptionalCaller(createCaller(request))).findBlocker(lease)) === undefined,
+  };
+}
+
+export async function handleLeaseUse({
+  access,
+  params,
+  signal,
+}: ConsoleRequest<'leaseUse'>): Promise<ConsoleResponse<'leaseUse'>> {
+  const ID = parseLeaseIdField(params.lease);
+  const options = { timeoutMs: clusterCallTimeoutMs, signal };
+  const { TTL, grantedTTL, keys } = await access.client.call(Lease.leaseTimeToLive, { ID, keys: true }, options);
+  const findRenewers = () => findLeaseRenewers(access.client, (urls) => access.member(urls), [ID], options.timeoutMs);
+  const isRenewed = !isKnownRestricted(access) && (await findRenewers()).has(ID);
+  return { isRenewed, keyCount: keys.length, unusedSeconds: grantedTTL - TTL };
 }
 
 export async function handleSaveKey(request: ConsoleRequest<'save'>): Promise<ConsoleResponse<'save'>> {
@@ -100,12 +121,12 @@ async function writeIfUnmodified(
   if (name.length === 0) throw new BadRequest('the key must not be empty');
   const expected = requireUintField(params.expected, 'the expected revision');
   const { client } = access;
-  const options = { timeoutMs: clusterCallTimeoutMs };
+  const options = markRequired({ timeoutMs: clusterCallTimeoutMs });
   const granted =
     params.ttl === undefined
       ? undefined
       : await client.call(Lease.leaseGrant, { TTL: requireUintField(params.ttl, 'the time') }, options);
-  const lease = granted?.ID ?? (params.lease === undefined ? 0n : parseHexIdField(params.lease, 'the lease'));
+  const lease = granted?.ID ?? (params.lease === undefined ? 0n : parseLeaseIdField(params.lease));
   if (granted === undefined && params.shareLease !== true)
     refuseLockOut(await new LeaseOwnerCheck(createCaller(request)).assess(lease, name));
   const keepsLease = expected !== 0 && params.ttl === undefined && params.lease === undefined;

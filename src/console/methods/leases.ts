@@ -1,13 +1,14 @@
 /** Lists leases, and the locks and elections that depend on them. */
 import type { LeaseTimeToLiveResponse } from '../../api/gen/etcdserverpb.ts';
-import { compareBytes, equalBytes } from '../../base/bytes.ts';
+import { compareBytes, equalBytes, utf8Text } from '../../base/bytes.ts';
 import { clusterCallTimeoutMs, type ClusterAccess, createCaller } from '../access.ts';
-import { BadRequest, parseJsonBytes, idToHex, parseHexIdField, toJsonBytes } from '../bytes.ts';
+import { BadRequest, parseJsonBytes, idToHex, parseLeaseIdField, toJsonBytes } from '../bytes.ts';
 import { isKnownRestricted } from '../known-permissions.ts';
 import type { ConsoleResponse, LeaseSummary, LockSummary, AdminOperation } from '../protocol.ts';
-import { requireArrayField, requireUintField, type ConsoleRequest } from './request.ts';
+import { requireArrayField, requireStringField, requireUintField, type ConsoleRequest } from './request.ts';
 import { failFastWithoutLeader } from './cluster-health.ts';
 import { mapWithConcurrency } from '../../bulk/map-concurrently.ts';
+import { toOptionalCaller } from '../../bulk/txn-splitter.ts';
 import { describeLocks } from '../../bulk/locks/describe-locks.ts';
 import { findLockKeysOfLeases } from '../../bulk/locks/find-lock-keys.ts';
 import { findRenewers } from '../../bulk/locks/find-renewers.ts';
@@ -45,7 +46,7 @@ export async function revokeLeaseIfUnchanged(
   access: ClusterAccess,
   question: AdminOperation & { readonly what: 'revoke-lease' },
 ): Promise<void> {
-  const id = parseHexIdField(question.lease, 'the lease');
+  const id = parseLeaseIdField(question.lease);
   const seen = requireArrayField(question.keys, 'keys', keysMax).map((key) => parseJsonBytes(key, 'a key'));
   const { TTL, keys } = await access.client.leaseTimeToLive(id, { keys: true, timeoutMs: clusterCallTimeoutMs });
   const isSame =
@@ -56,30 +57,39 @@ export async function revokeLeaseIfUnchanged(
   await access.client.revokeLease(id, { timeoutMs: clusterCallTimeoutMs });
 }
 
-async function summarizeLease(access: ClusterAccess, id: bigint, signal: AbortSignal): Promise<LeaseSummary> {
+/** @param filter  in lower case */
+async function summarizeLease(
+  access: ClusterAccess,
+  id: bigint,
+  signal: AbortSignal,
+  filter = '',
+): Promise<LeaseSummary> {
   const { TTL, grantedTTL, keys } = await fetchTimeToLive(access, id, signal);
+  const isMatch = (key: Uint8Array): boolean => utf8Text(key).toLowerCase().includes(filter);
   return {
     id: idToHex(id),
     ttl: TTL,
     granted: grantedTTL,
     keys: firstLeaseKeys(keys).map(toJsonBytes),
     keyCount: keys.length,
+    matchingKeys: filter === '' ? undefined : firstLeaseKeys(keys.filter(isMatch)).map(toJsonBytes),
   };
 }
 
 export function handleGetLease({ access, params, signal }: ConsoleRequest<'lease'>): Promise<ConsoleResponse<'lease'>> {
-  return summarizeLease(access, parseHexIdField(params.id, 'the lease'), signal);
+  return summarizeLease(access, parseLeaseIdField(params.id), signal);
 }
 
 export async function handleListLeases({
   access,
-  params: { after, limit = pageSize },
+  params: { after, limit = pageSize, filter = '' },
   signal,
 }: ConsoleRequest<'leases'>): Promise<ConsoleResponse<'leases'>> {
+  const text = requireStringField(filter, 'the filter').toLowerCase();
   const all = await sortedLeases(access, signal);
-  const first = after === undefined ? 0 : all.findIndex((id) => id > parseHexIdField(after, 'the lease'));
+  const first = after === undefined ? 0 : all.findIndex((id) => id > parseLeaseIdField(after));
   const page = first < 0 ? [] : all.slice(first, first + Math.min(pageMax, requireUintField(limit, 'the limit')));
-  const lines = await mapWithConcurrency(page, atOnce, (id) => summarizeLease(access, id, signal));
+  const lines = await mapWithConcurrency(page, atOnce, (id) => summarizeLease(access, id, signal, text));
   const last = page.at(-1);
   return {
     leases: lines,
@@ -91,7 +101,7 @@ export async function handleListLeases({
 export async function handleListLocks({ access, signal }: ConsoleRequest<'locks'>): Promise<ConsoleResponse<'locks'>> {
   const all = await sortedLeases(access, signal);
   const checked = all.slice(0, lockLeasesMax);
-  const caller = createCaller({ access, signal });
+  const caller = toOptionalCaller(createCaller({ access, signal }));
   const locks = await describeLocks(caller, await findLockKeysOfLeases(caller, checked));
   const addresses = isKnownRestricted(access)
     ? undefined

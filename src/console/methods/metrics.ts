@@ -2,9 +2,10 @@
 import { parseMetricSamples, ScrapedMetrics, tsetcdVersionFromMetrics } from '../../client/health/metrics-text.ts';
 import { idToHex } from '../bytes.ts';
 import type { ConsoleResponse, PlotMetricName, MemberMetricsSample } from '../protocol.ts';
-import { isGrpcProxyMember, memberCallConcurrency, fetchMemberList, reachableMemberUrls } from './cluster.ts';
+import { isGrpcProxyMember, memberCallConcurrency, reachableMemberUrls } from './cluster.ts';
 import { type ConsoleRequest } from './request.ts';
 import { mapWithConcurrency } from '../../bulk/map-concurrently.ts';
+import { fetchCurrentMembers } from '../../client/health/member-list.ts';
 
 const listMs = 2_000;
 
@@ -41,7 +42,7 @@ export async function handleMetrics({
   clock,
   signal,
 }: ConsoleRequest<'figures'>): Promise<ConsoleResponse<'figures'>> {
-  const members = await fetchMemberList(access, { timeoutMs: listMs, signal });
+  const members = await fetchCurrentMembers(access.client, { timeoutMs: listMs, signal });
   return {
     members: await mapWithConcurrency(members, memberCallConcurrency, async (m): Promise<MemberMetricsSample> => {
       const line = { id: idToHex(m.ID), name: m.name, at: clock.wall() };

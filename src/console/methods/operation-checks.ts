@@ -15,13 +15,16 @@ import type { MemberHealth } from '../../client/health/presence.ts';
 import { compactionWarning } from '../../client/health/space-advice.ts';
 import { Cluster } from '../../api/gen/methods.ts';
 import { clusterCallTimeoutMs } from '../access.ts';
-import { parseHexIdField } from '../bytes.ts';
+import { parseHexIdField, parseLeaseIdField } from '../bytes.ts';
 import type { OperationCheck } from '../protocol.ts';
+import { failFastWithoutLeader, isClusterLeaderless } from './cluster-health.ts';
 import { type ConsoleRequest, requireArrayField, requireStringField } from './request.ts';
 
 type CheckRequest = Pick<ConsoleRequest<'checkOperation'>, 'access' | 'clock' | 'params'>;
 const callOptions = { timeoutMs: clusterCallTimeoutMs };
 const urlsMax = 100;
+const leaderlessRefusal =
+  'the cluster has no leader, and its members cannot change without one. Start the members that are down. If most of them are lost for good, `tsetcd doctor` says how to recover';
 
 /** @throws BadRequest */
 export const parsePeerUrls = (urls: unknown): string[] =>
@@ -46,7 +49,7 @@ export async function handleCheckOperation(request: CheckRequest): Promise<Opera
     case 'free-space':
       return { warning: compactionWarning };
     case 'revoke-lease': {
-      const id = parseHexIdField(params.lease, 'the lease');
+      const id = parseLeaseIdField(params.lease);
       const { keys } = await access.client.leaseTimeToLive(id, { ...callOptions, keys: true });
       return { warning: checkLeaseRevocation(id, keys) };
     }
@@ -56,7 +59,13 @@ export async function handleCheckOperation(request: CheckRequest): Promise<Opera
 }
 
 async function checkMembership({ access, clock }: CheckRequest, change: MembershipChange): Promise<OperationCheck> {
-  const { members, header } = await access.client.call(Cluster.memberList, { linearizable: true }, callOptions);
+  const listing = access.client.call(Cluster.memberList, { linearizable: true }, callOptions);
+  const list = await failFastWithoutLeader(access, callOptions, listing).catch(async (error: unknown) => {
+    // The leader may also have stepped down while the call was waiting.
+    if (!(await isClusterLeaderless(access, callOptions))) throw error;
+  });
+  if (list === undefined) return { refusal: leaderlessRefusal };
+  const { members, header } = list;
   if (isGrpcProxyMemberList(members))
     return change.what === 'promote'
       ? { refusal: refusePromotionThroughProxy(access.client.endpoints, change.id).text, mayForce: true }
@@ -65,6 +74,8 @@ async function checkMembership({ access, clock }: CheckRequest, change: Membersh
     (await checkCluster(access.network, { members, clusterId: header?.clusterId })).members;
   if (change.what === 'promote') {
     const learner = members.find((m) => m.ID === change.id);
+    if (learner?.isLearner === true && learner.name === '')
+      return { refusal: 'this learner has never started: start it with the flags that the Cluster view shows' };
     const refusal = checkPromotion(await probeLearner(learner, probe, clock));
     if (refusal !== undefined) return { refusal: refusal.text };
   }

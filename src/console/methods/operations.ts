@@ -3,16 +3,18 @@ import { AlarmRequest_AlarmAction as AlarmAction, AlarmType } from '../../api/ge
 import { Cluster, KV, Maintenance } from '../../api/gen/methods.ts';
 import { RpcError } from '../../api/status.ts';
 import { findMemberUrlRefusal } from '../../base/text/member-url.ts';
+import { findEtcdErrorName } from '../../bulk/txn-splitter.ts';
 import type { Client } from '../../client/client.ts';
 import { clusterCallTimeoutMs, type ClusterAccess } from '../access.ts';
 import { BadRequest, idToHex, parseHexIdField } from '../bytes.ts';
 import type { ConsoleResponse } from '../protocol.ts';
 import { formatNewMemberFlags } from '../start-flags.ts';
-import { fetchMemberList, connectToMember } from './cluster.ts';
+import { connectToMember } from './cluster.ts';
 import { revokeLeaseIfUnchanged } from './leases.ts';
 import { requireUintField, type ConsoleRequest } from './request.ts';
 import { handleCheckOperation, parsePeerUrls } from './operation-checks.ts';
 import { freeSpace } from './space.ts';
+import { fetchCurrentMembers } from '../../client/health/member-list.ts';
 
 /** Timeout of slow operations (defragmentation, physical compaction), ms. */
 const slowMs = 10 * 60_000;
@@ -24,7 +26,9 @@ export async function connectToMemberById(
   text: unknown,
 ): Promise<{ readonly name: string; readonly client: Client }> {
   const id = parseHexIdField(text, 'the member');
-  const member = (await fetchMemberList(access, { timeoutMs: clusterCallTimeoutMs })).find((m) => m.ID === id);
+  const member = (await fetchCurrentMembers(access.client, { timeoutMs: clusterCallTimeoutMs })).find(
+    (m) => m.ID === id,
+  );
   if (member === undefined) throw new BadRequest(`there is no member ${idToHex(id)}`);
   if (member.clientURLs.length === 0) throw new BadRequest(`the member ${idToHex(id)} has not started yet`);
   try {
@@ -59,11 +63,7 @@ export async function handleAdminOperation({
       await (await connectToMemberById(access, params.member)).client.call(Maintenance.defragment, {}, slow);
       return { text: '' };
     case 'compact':
-      await client.call(
-        KV.compact,
-        { revision: requireUintField(params.revision, 'the revision'), physical: true },
-        slow,
-      );
+      await compact(client, requireUintField(params.revision, 'the revision'));
       return { text: '' };
     case 'free-space': {
       const problems = await freeSpace(access, slow);
@@ -95,6 +95,17 @@ export async function handleAdminOperation({
       return { text: '' };
     default:
       throw new BadRequest('there is no such operation');
+  }
+}
+
+async function compact(client: Client, revision: number): Promise<void> {
+  try {
+    await client.call(KV.compact, { revision, physical: true }, { timeoutMs: slowMs });
+  } catch (error) {
+    if (findEtcdErrorName(error) !== 'compacted') throw error;
+    throw new BadRequest(
+      `nothing was done: the history up to revision ${revision} is already compacted. Choose a later revision, or defragment the members to shrink their files`,
+    );
   }
 }
 

@@ -1,4 +1,5 @@
 /** Searches keys, and optionally values, and streams the matches. */
+import { bytesToArgument } from '../../base/text/quote.ts';
 import { isUnboundedRangeEnd, emptyBytes, prefixEnd, utf8Text } from '../../base/bytes.ts';
 import { mergeOverlappingRanges, toKeyMetadata, parseWireRange, type WireRange } from '../bytes.ts';
 import { createNameMatcher, createValueMatcher, type NameMatcher } from '../../bulk/key-search.ts';
@@ -36,18 +37,30 @@ function narrowRange(range: WireRange, key: Uint8Array): WireRange {
   };
 }
 
-/** A star is a wildcard in every kind of search: `app*` is a prefix, as in the commands. It also still finds itself. */
+/** Whether `text` has the parts of the query between its stars, in their order. */
+function containsParts(text: string, { text: pattern, ignoreCase }: SearchQuery): boolean {
+  const fold = (some: string): string => (ignoreCase ? some.toLowerCase() : some);
+  let rest = fold(text);
+  return fold(pattern)
+    .split('*')
+    .every((part) => {
+      const at = rest.indexOf(part);
+      rest = rest.slice(at + part.length);
+      return at >= 0;
+    });
+}
+
+const hasWildcard = ({ kind, text }: SearchQuery): boolean => kind !== 'glob' && text.includes('*');
+
+/** Except in a glob, a star stands for any text, including slashes and stars. */
 function createSearchMatcher(query: SearchQuery): NameMatcher {
-  const { kind, text } = query;
-  const literal = createNameMatcher(kind, query);
-  if (kind === 'glob' || !text.includes('*')) return literal;
-  const wild =
-    text.indexOf('*') === text.length - 1
-      ? createNameMatcher('prefix', { ...query, text: text.slice(0, -1) })
-      : createNameMatcher('glob', query);
+  if (!hasWildcard(query)) return createNameMatcher(query.kind, query);
+  const { prefix, matches } = createNameMatcher(query.kind, { ...query, text: query.text.split('*')[0] ?? '' });
+  // Beside a star, a question mark or a class may be meant as in a glob.
+  const glob = /[?[]/.test(query.text) ? createNameMatcher('glob', query) : undefined;
   return {
-    prefix: kind === 'prefix' ? wild.prefix : emptyBytes,
-    matches: (key) => wild.matches(key) || literal.matches(key),
+    prefix: glob === undefined ? prefix : emptyBytes,
+    matches: (key) => (matches(key) && containsParts(bytesToArgument(key), query)) || glob?.matches(key) === true,
   };
 }
 
@@ -66,7 +79,10 @@ export async function handleSearch({
   };
   const { values } = query;
   const name = createSearchMatcher(query);
-  const matchesValue = createValueMatcher(query);
+  const matchesValue = hasWildcard(query)
+    ? (value: Uint8Array): boolean => containsParts(utf8Text(value), query)
+    : createValueMatcher(query);
+  const excerpted = hasWildcard(query) ? { ...query, text: text.split('*').find((part) => part !== '') ?? '' } : query;
   const ranges = mergeOverlappingRanges(requireArrayField(params.ranges, 'ranges', rangesMax).map(parseWireRange))
     .map((range) => narrowRange(range, values ? emptyBytes : name.prefix))
     // Servers refuse a range that ends before it begins.
@@ -83,7 +99,7 @@ export async function handleSearch({
         scanned++;
         if (name.matches(kv.key)) found.push(toKeyMetadata(kv));
         else if (values && matchesValue(kv.value))
-          found.push({ ...toKeyMetadata(kv), ...excerptValue(kv.value, query) });
+          found.push({ ...toKeyMetadata(kv), ...excerptValue(kv.value, excerpted) });
         if (shown + found.length >= matchesMax) {
           await send({ found, scanned, total: before + total, end: 'full' });
           return undefined;

@@ -10,8 +10,9 @@ import { type ClusterAccess, clusterCallTimeoutMs } from '../access.ts';
 import { BadRequest } from '../bytes.ts';
 import { isKnownRestricted } from '../known-permissions.ts';
 import type { ConsoleResponse } from '../protocol.ts';
-import { connectToMember, fetchMemberList, rootCauseMessage } from './cluster.ts';
+import { connectToMember, rootCauseMessage } from './cluster.ts';
 import type { ConsoleRequest } from './request.ts';
+import { fetchCurrentMembers } from '../../client/health/member-list.ts';
 
 export async function handleLargestPrefixes({
   access,
@@ -32,7 +33,7 @@ export async function handleLargestPrefixes({
  */
 export async function freeSpace(access: ClusterAccess, slow: CallOptions): Promise<string[]> {
   const soon = { timeoutMs: clusterCallTimeoutMs };
-  const started = (await fetchMemberList(access, soon)).filter((m) => m.clientURLs.length > 0);
+  const started = (await fetchCurrentMembers(access.client, soon)).filter((m) => m.clientURLs.length > 0);
   const members = await Promise.all(
     started.map(async (member) => ({
       ...member,

@@ -66,6 +66,7 @@ function Views({ me, clusters, losses, refresh, leave }: Visitor & { readonly me
     losses,
   );
   const [problem, setProblem] = useState<ChangeFeedProblem>();
+  const [slowDiskCount, setSlowDiskCount] = useState(0);
   const [replaced, setReplaced] = useState(false);
   const [failure, setFailure] = useState(clusters > 0 ? new Error(t.otherCluster) : undefined);
   // Shows failures that no view handles, such as that of a download. Errors of the page itself go to the browser's console.
@@ -121,6 +122,7 @@ function Views({ me, clusters, losses, refresh, leave }: Visitor & { readonly me
           me={me}
           state={cluster.error === undefined ? cluster.value : undefined}
           trouble={problem}
+          slowDiskCount={slowDiskCount}
           onOpen={() => open('cluster')}
         />
         <SessionInfo me={me} undoing={undo.begun} onLeave={leave} onFailure={setFailure} />
@@ -159,12 +161,12 @@ function Views({ me, clusters, losses, refresh, leave }: Visitor & { readonly me
             onPrefix={(next) => go({ view, key: undefined, prefix: next })}
             onChoose={choose}
             onDeleted={undo.add}
-            undoCount={undo.finished}
+            finishedRun={undo.finished}
           />
         )}
         {view === 'live' && <LiveChangesView feed={feed} log={log} onChoose={choose} />}
         {view === 'leases' && <LeasesView me={me} onChoose={choose} />}
-        {view === 'cluster' && <ClusterView me={me} cluster={cluster} />}
+        {view === 'cluster' && <ClusterView me={me} cluster={cluster} onSlowDisks={setSlowDiskCount} />}
         {view === 'changes' && <RecentChangesView undo={undo} />}
         {view === 'users' && <UsersView me={me} />}
       </main>

@@ -4,7 +4,7 @@
  */
 import { parsePrefix } from '../../base/text/prefix.ts';
 import type { AccessRange, FeedKeyChange, FeedMessage, FeedFocus } from '../protocol.ts';
-import { jsonPrefixRange, toDisplayString } from './bytes.ts';
+import { decodeJsonBytes, jsonBytesMapKey, jsonPrefixRange, toDisplayString } from './bytes.ts';
 import type { ChangeFeedClient } from './feed.ts';
 import { isKeyInAccessRanges } from './tree/tree-node.ts';
 
@@ -33,7 +33,7 @@ export interface ChangeGroup {
   readonly missed: number;
 }
 
-/** Selects the changes to collect. */
+/** Selects the changes to show. */
 export interface ChangeFilter {
   /** The prefix of the key. */
   readonly prefix: string;
@@ -54,18 +54,36 @@ export function filterToFeedFocus(filter: ChangeFilter): FeedFocus | undefined {
 }
 
 /**
- * Whether a change matches the filter. Used in the page for changes that the server did not select with this filter.
+ * Returns the changes that match a filter, the newest first. A deletion has no value, so it matches if a write of its
+ * key did.
+ * @param shownKeys  the keys of the earlier changes that matched; the new ones are added
+ * @returns `unsure` counts the other changes whose value may match beyond its preview
  */
-function matches({ key, preview }: FeedKeyChange, filter: ChangeFilter, found = ''): boolean {
+function selectChanges(
+  changes: readonly ReceivedChange[],
+  filter: ChangeFilter,
+  shownKeys: Set<string>,
+): { readonly changes: ReceivedChange[]; readonly unsure: number } {
   const [prefix, part] = [readPrefix(filter), filter.part];
-  const name = toDisplayString(key);
-  return name.startsWith(prefix) && [found, name, toDisplayString(preview)].some((text) => text.includes(part));
+  let unsure = 0;
+  const matching = changes.toReversed().filter(({ change: { type, key, preview, size }, found }) => {
+    const name = toDisplayString(key);
+    if (!name.startsWith(prefix)) return false;
+    const isMatch = [found, name, toDisplayString(preview)].some((text) => text.includes(part));
+    if (isMatch) shownKeys.add(jsonBytesMapKey(key));
+    else if (decodeJsonBytes(preview).length < size) unsure++;
+    return isMatch || (type === 'delete' && shownKeys.has(jsonBytesMapKey(key)));
+  });
+  return { changes: matching.reverse(), unsure };
 }
+
+const listChanges = (groups: readonly ChangeGroup[]): ReceivedChange[] => groups.flatMap(({ changes }) => changes);
+const changeId = ({ revision, key }: FeedKeyChange): string => `${revision}/${jsonBytesMapKey(key)}`;
 
 export class RecentChangeLog {
   /** The changes that match the filter, from newest to oldest. */
   groups: readonly ChangeGroup[] = [];
-  /** Also has the changes that were collected under other filters. */
+  /** Also has the changes that do not match the filter. */
   #collected: readonly ChangeGroup[] = [];
   /** The number of key changes that the feed has reported, including those that were skipped or are not kept. */
   count = 0;
@@ -87,13 +105,17 @@ export class RecentChangeLog {
       this.groups = this.#collected;
       return;
     }
-    this.groups = this.#collected
-      .map((group) => ({
-        id: this.#nextId++,
-        changes: group.changes.filter(({ change, found }) => matches(change, filter, found)),
-        missed: 0,
-      }))
-      .filter(({ changes }) => changes.length > 0);
+    // The earlier filter may have kept changes that others have since pushed out of the collection.
+    const oldest = listChanges(this.#collected).at(-1)?.id ?? Infinity;
+    const older = { changes: listChanges(this.groups).filter(({ id }) => id < oldest), missed: 0 };
+    const shownKeys = new Set<string>();
+    this.groups = [older, ...this.#collected.toReversed()]
+      .map((group) => {
+        const { changes, unsure } = selectChanges(group.changes, filter, shownKeys);
+        return { id: this.#nextId++, changes, missed: group.missed + unsure };
+      })
+      .filter(({ changes, missed }) => changes.length + missed > 0)
+      .reverse();
   }
 
   /** Forgets the changes outside these ranges. */
@@ -114,17 +136,32 @@ export class RecentChangeLog {
     const wanted = filterToFeedFocus(this.#filter);
     const isFocused =
       wanted !== undefined && JSON.stringify(focus) === JSON.stringify(wanted) && line.focused !== undefined;
-    const { changes, skipped } = isFocused ? line.focused : line;
-    const fresh = isFocused ? changes : changes.filter((change) => matches(change, this.#filter));
     // Count the revisions missed while the feed was disconnected, since a reopened feed does not resend them.
     const unheard = this.#revision > 0 ? Math.max(0, (line.from ?? 0) - this.#revision) : 0;
     this.#revision = Math.max(this.#revision, line.revision);
     const at = new Date();
-    const found = isFocused ? this.#filter.part : '';
-    const received = fresh.map((change): ReceivedChange => ({ id: this.#nextId++, at, change, found })).reverse();
-    this.groups = this.#prepend(this.groups, received, skipped + unheard);
-    const missed = Math.max(0, line.changes.length + line.skipped - fresh.length) + unheard;
-    this.#collected = wanted === undefined ? this.groups : this.#prepend(this.#collected, received, missed);
+    const focused = new Map((isFocused ? line.focused.changes : []).map((change) => [changeId(change), change]));
+    const received = [...line.changes.filter((change) => !focused.has(changeId(change))), ...focused.values()]
+      .sort((a, b) => a.revision - b.revision)
+      .map((change) => ({
+        id: this.#nextId++,
+        at,
+        change,
+        found: focused.has(changeId(change)) ? this.#filter.part : '',
+      }))
+      .reverse();
+    const missed = Math.max(0, line.changes.length + line.skipped - received.length) + unheard;
+    this.#collected = this.#prepend(this.#collected, received, missed);
+    if (wanted === undefined) {
+      this.groups = this.#collected;
+      return;
+    }
+    const hasDeletions = received.some(({ change }) => change.type === 'delete');
+    const shownKeys = new Set(
+      hasDeletions ? listChanges(this.groups).map(({ change }) => jsonBytesMapKey(change.key)) : [],
+    );
+    const { changes, unsure } = selectChanges(received, this.#filter, shownKeys);
+    this.groups = this.#prepend(this.groups, changes, isFocused ? line.focused.skipped + unheard : missed + unsure);
   }
 
   #prepend(before: readonly ChangeGroup[], fresh: readonly ReceivedChange[], missed: number): readonly ChangeGroup[] {

@@ -4,9 +4,11 @@
  * wait for.
  */
 import * as fs from 'node:fs';
+import { callbackify } from 'node:util';
 import { DiskError, type DiskOp, type DiskThread } from '../../base/disk.ts';
-import { renamePathAsync, syncDirectoryAsync, unlinkFileAsync } from '../platform/file-system.ts';
+import { renamePathAsync, syncDirectoryAsync } from '../platform/file-system.ts';
 import { DiskThreadHandle, type DiskJob, diskOpErrorContext, type DiskThreadFile } from './disk-job.ts';
+import { unlinkGradually } from './gradual-unlink.ts';
 import { UncachedIo } from './uncached-io.ts';
 
 /** Zeros written at a time when space is reserved, in bytes. */
@@ -92,7 +94,7 @@ export class PooledDiskThread {
         renamePathAsync(op.from, op.to, done);
         return;
       case 'unlink':
-        unlinkFileAsync(op.path, done);
+        callbackify(unlinkGradually)(op.path, done);
         return;
       case 'syncDir':
         this.#timed(job, done, (timed) => syncDirectoryAsync(op.path, timed));

@@ -27,7 +27,7 @@ export function* checkOwnCertificate(c: RuleContext): Generator<DoctorFinding, v
 
 export function* checkCertificates(c: RuleContext): Generator<DoctorFinding, void> {
   const { nowMs } = c.facts;
-  for (const { id, name, probe } of c.met)
+  for (const { id, name, probe } of c.responding)
     if (probe.certificate !== undefined)
       yield* checkExpiry(probe.certificate, nowMs, `the certificate of ${name}`, {
         member: id.toString(16),
@@ -36,7 +36,7 @@ export function* checkCertificates(c: RuleContext): Generator<DoctorFinding, voi
   for (const { url, certificate } of c.facts.peerProbes ?? []) {
     const owner = c.facts.members?.find((m) => m.peerURLs.includes(url));
     // A certificate may serve clients and peers; report it only once.
-    const isReported = c.met.some(
+    const isReported = c.responding.some(
       ({ id, probe }) => id === owner?.ID && probe.certificate?.untilMs === certificate?.untilMs,
     );
     if (owner === undefined || certificate === undefined || isReported) continue;
@@ -84,7 +84,7 @@ function* checkExpiry(
 function* checkReportedCertificates(c: RuleContext, id: bigint): Generator<DoctorFinding, void> {
   const all = readReportedCertificates(c, id);
   const shown = new Map([
-    ['--cert-file', c.met.find((m) => m.id === id)?.probe.certificate],
+    ['--cert-file', c.responding.find((m) => m.id === id)?.probe.certificate],
     ['--peer-cert-file', findPeerCertificate(c, id)],
   ]);
   for (const one of all) {
@@ -118,7 +118,7 @@ function mayBeUnusedCa(ca: ReportedCertificate, all: readonly ReportedCertificat
 
 /** Names what neither a handshake nor the metrics showed. etcd and tsetcd 0.2.0 do not report their certificates. */
 export function listUncheckedCertificates(c: RuleContext): string[] {
-  return c.met.flatMap(({ id, name, probe }) => {
+  return c.responding.flatMap(({ id, name, probe }) => {
     const hasPeerTls = findPeerUrls(c, id).some((url) => url.startsWith('https:'));
     if ((!probe.secure && !hasPeerTls) || readReportedCertificates(c, id).length > 0) return [];
     return hasPeerTls && findPeerCertificate(c, id) === undefined

@@ -133,7 +133,7 @@ function* checkEndpointProbe(
     yield {
       ...about,
       remedy: `${mayBeStaleEndpoint(c, probe) ? staleEndpointHint : ''}${about.remedy}`,
-      severity: c.met.length > 0 ? 'warning' : 'critical',
+      severity: c.responding.length > 0 ? 'warning' : 'critical',
       what: `${where}: ${text(failure.text)}`,
     };
 }
@@ -144,7 +144,7 @@ function refusesAcceptedCredentials(
   owner: Member | undefined,
 ): boolean {
   // Without a leader, members report their status to anybody, and do not learn of new tokens.
-  if (!c.met.some(({ status }) => status.leader !== 0n)) return false;
+  if (!c.responding.some(({ status }) => status.leader !== 0n)) return false;
   if (owner !== undefined && (c.isPresent(owner.ID) || c.memberHealth(owner.ID)?.takesPart === false)) return false;
   const sendsCertificate = secure && c.facts.ownCertificate !== undefined;
   if (failure?.kind === 'client-certificate') return sendsCertificate && owner !== undefined;
@@ -273,7 +273,7 @@ function* checkAdvertisedUrls(c: RuleContext): Generator<DoctorFinding, void> {
   // Advertising a loopback address is fine if all members run on one machine.
   const spread =
     members.some((m) => m.peerURLs.some((url) => elsewhere(urlHostname(url)))) ||
-    c.met.some(({ probe }) => elsewhere(probe.host));
+    c.responding.some(({ probe }) => elsewhere(probe.host));
   for (const { ID, clientURLs } of members) {
     const url = clientURLs.find(
       (u) =>
@@ -290,8 +290,8 @@ function* checkAdvertisedUrls(c: RuleContext): Generator<DoctorFinding, void> {
   }
 }
 
-function* checkClocks({ met }: RuleContext): Generator<DoctorFinding, void> {
-  const off = met.flatMap(({ id, name, probe }) => {
+function* checkClocks({ responding }: RuleContext): Generator<DoctorFinding, void> {
+  const off = responding.flatMap(({ id, name, probe }) => {
     const ms = probe.clockAheadMs ?? 0;
     return Math.abs(ms) < clockSkewMsMax ? [] : [{ id, name, ms }];
   });
@@ -299,7 +299,7 @@ function* checkClocks({ met }: RuleContext): Generator<DoctorFinding, void> {
   const words = (ms: number): string => `${Math.round(Math.abs(ms) / 1000)} s ${ms > 0 ? 'ahead of' : 'behind'}`;
   const all = off.map(({ ms }) => ms);
   const [first = 0] = all;
-  if (off.length > 1 && off.length === met.length && Math.max(...all) - Math.min(...all) < clockSkewMsMax)
+  if (off.length > 1 && off.length === responding.length && Math.max(...all) - Math.min(...all) < clockSkewMsMax)
     yield {
       id: 'clock',
       severity: 'warning',

@@ -61,11 +61,11 @@ export function* findMemberProblems(c: RuleContext): Generator<DoctorFinding, vo
 const compareByNewestData = ({ status: a }: RespondingMember, { status: b }: RespondingMember): number =>
   (b.header?.revision ?? 0) - (a.header?.revision ?? 0) || b.raftAppliedIndex - a.raftAppliedIndex;
 
-const findNewestData = (c: RuleContext): RespondingMember | undefined => c.met.toSorted(compareByNewestData)[0];
+const findNewestData = (c: RuleContext): RespondingMember | undefined => c.responding.toSorted(compareByNewestData)[0];
 
 /** Members stop applying writes at different times after they have lost their files, so their copies can differ. */
 function describeMissingFiles(c: RuleContext, id: bigint): [what: string, remedy: string] {
-  const [own, newest] = [c.met.find((m) => m.id === id), findNewestData(c)];
+  const [own, newest] = [c.responding.find((m) => m.id === id), findNewestData(c)];
   const what = `the data files of ${c.nameOf(id)} were removed or replaced while it was running: it accepts no writes`;
   const rest = 'If the files were moved, move them back. See docs/runbooks/damaged-data.md';
   if (own === undefined || newest === undefined || compareByNewestData(newest, own) === 0)
@@ -88,7 +88,9 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
   const saveFirstRemedy =
     voters.some((m) => reportsMissingFiles(m.status)) &&
     `restart or replace no member until you have saved the newest data: ${c.commandAt('snapshot save FILE', findNewestData(c)?.id)}`;
-  for (const { kind, severe, member, detail = '' } of c.met.length === 0 ? [] : diagnoseClusterHealth(lines, leader)) {
+  for (const { kind, severe, member, detail = '' } of c.responding.length === 0
+    ? []
+    : diagnoseClusterHealth(lines, leader)) {
     const id = BigInt(`0x${member ?? '0'}`);
     const name = c.nameOf(id);
     const found = (what: string, remedy: string): DoctorFinding => ({
@@ -102,7 +104,7 @@ function* checkClusterHealth(c: RuleContext): Generator<DoctorFinding, void> {
       case 'no-leader':
         yield mayLeadElsewhere(c)
           ? found(
-              `no leader is known at ${c.met.map(({ probe }) => quoteIfUnprintable(argumentToBytes(probe.endpoint))).join(', ')}. Either the cluster has no leader and accepts no writes, or the other members have a leader that this endpoint cannot reach`,
+              `no leader is known at ${c.responding.map(({ probe }) => quoteIfUnprintable(argumentToBytes(probe.endpoint))).join(', ')}. Either the cluster has no leader and accepts no writes, or the other members have a leader that this endpoint cannot reach`,
               leaderElsewhereRemedy,
             )
           : found(
@@ -285,7 +287,7 @@ function hasCaughtUp(lines: readonly MemberOverview[], id: string | undefined): 
  * Without a quorum, logins fail, so members refuse to report their status. Their metrics still show whether they have a
  * leader.
  */
-function* checkLeaderByMetrics({ facts, met }: RuleContext): Generator<DoctorFinding, void> {
+function* checkLeaderByMetrics({ facts, responding }: RuleContext): Generator<DoctorFinding, void> {
   const reported = facts.probes.flatMap(({ endpoint, metrics }) => {
     const leader = metrics?.sum('etcd_server_has_leader');
     // A learner keeps reporting its last leader forever, so it counts only if it has lost all its peers.
@@ -293,7 +295,7 @@ function* checkLeaderByMetrics({ facts, met }: RuleContext): Generator<DoctorFin
     if (isLearner) return metrics?.sum('etcd_network_active_peers') === 0 ? [{ endpoint, leader: 0 }] : [];
     return leader === undefined ? [] : [{ endpoint, leader }];
   });
-  if (met.length > 0 || reported.length === 0 || reported.some(({ leader }) => leader > 0)) return;
+  if (responding.length > 0 || reported.length === 0 || reported.some(({ leader }) => leader > 0)) return;
   yield {
     id: 'no-leader',
     severity: 'critical',
@@ -377,13 +379,13 @@ const salvageRemedy = 'docs/runbooks/damaged-data.md shows how to copy the intac
 const corruptRowRemedy = `${corruptKeyRemedy}, and then compact; ${salvageRemedy}`;
 
 /** Reports a corrupt record on disk even if no CORRUPT alarm is raised, since disarming the alarm repairs nothing. */
-function* checkCorruptRows({ facts, met }: RuleContext): Generator<DoctorFinding, void> {
+function* checkCorruptRows({ facts, responding }: RuleContext): Generator<DoctorFinding, void> {
   if (facts.isCorrupt === true) {
     if (!facts.alarms.some(({ alarm }) => alarm !== AlarmType.NOSPACE))
       yield { id: 'damaged-row', severity: 'warning', what: corruptRowText, remedy: corruptRowRemedy };
     return;
   }
-  for (const { id, name, probe } of met) {
+  for (const { id, name, probe } of responding) {
     const count = metricsIfSameMember(probe)?.sum('tsetcd_store_unrepaired_records') ?? 0;
     if (count === 0 && facts.corruptMembers?.includes(id) !== true) continue;
     yield {
@@ -455,7 +457,7 @@ function* checkMembership(c: RuleContext): Generator<DoctorFinding, void> {
   const voters = members.filter((m) => !m.isLearner).length;
   const down = c.health.members.find((m) => !m.learner && m.presence === 'gone');
   // Report an even number of voters only if it can be fixed: without a leader, no member can be added or removed.
-  if (voters > 0 && voters % 2 === 0 && (c.health.leader !== 0n || c.met.length === 0))
+  if (voters > 0 && voters % 2 === 0 && (c.health.leader !== 0n || c.responding.length === 0))
     yield {
       id: 'even-voters',
       severity: 'warning',
@@ -486,7 +488,7 @@ function* checkMembership(c: RuleContext): Generator<DoctorFinding, void> {
       remedy: 'give each member a unique --name',
     };
   }
-  const clusters = new Set(c.met.map(({ status }) => status.header?.clusterId.toString(16)));
+  const clusters = new Set(c.responding.map(({ status }) => status.header?.clusterId.toString(16)));
   if (clusters.size > 1)
     yield {
       id: 'two-clusters',
@@ -503,8 +505,8 @@ function* checkMembership(c: RuleContext): Generator<DoctorFinding, void> {
  * Finds several processes that respond as the same member. Members started with etcd's defaults on separate machines
  * have the same id, so together they look like one healthy member.
  */
-function* checkDuplicateMembers({ facts, met }: RuleContext): Generator<DoctorFinding, void> {
-  for (const { id } of met) {
+function* checkDuplicateMembers({ facts, responding }: RuleContext): Generator<DoctorFinding, void> {
+  for (const { id } of responding) {
     const locations = new Map<number, string>();
     for (const probe of facts.probes) {
       // A gRPC proxy forwards a member's status, but serves its own metrics.
@@ -578,11 +580,11 @@ function* checkDivergedMembers({ facts }: RuleContext, members: readonly Member[
 
 /** The downgrade that is under way. */
 const findActiveDowngrade = (c: RuleContext): DowngradeInfo | undefined =>
-  c.met.find(({ status }) => status.downgradeInfo?.enabled === true)?.status.downgradeInfo;
+  c.responding.find(({ status }) => status.downgradeInfo?.enabled === true)?.status.downgradeInfo;
 
 /** Releases of tsetcd may report the same etcd version. Only their metrics tell them apart. */
 function* checkReleases(c: RuleContext): Generator<DoctorFinding, void> {
-  const members = c.met.flatMap(({ name, probe }) => {
+  const members = c.responding.flatMap(({ name, probe }) => {
     const metrics = metricsIfSameMember(probe);
     const release = metrics && tsetcdVersionFromMetrics(metrics);
     return release === undefined ? [] : [{ name, release: quoteIfUnprintable(argumentToBytes(release)) }];
@@ -605,7 +607,7 @@ function* checkVersions(c: RuleContext): Generator<DoctorFinding, void> {
       what: `a downgrade to ${majorMinorVersion(under.targetVersion)} is in progress`,
       remedy: `${c.command('downgrade cancel')}  # cancels the downgrade; to finish it instead, wait until \`endpoint status\` shows the target as every member's storage version, then stop each member, convert a tsetcd member's data with \`tsetcd util migrate-to-etcd\`, and start etcd ${majorMinorVersion(under.targetVersion)}`,
     };
-  for (const { id, name, status } of c.met) {
+  for (const { id, name, status } of c.responding) {
     const { version } = status;
     const about = {
       member: id.toString(16),
@@ -661,7 +663,7 @@ function* checkUsers(c: RuleContext): Generator<DoctorFinding, void> {
       what: `${pluralizeCount(defined, 'user')} ${defined === 1 ? 'is' : 'are'} defined, but authentication is disabled`,
       remedy: enable,
     };
-  const open = c.met.find(({ probe }) => !isLoopback(probe.host));
+  const open = c.responding.find(({ probe }) => !isLoopback(probe.host));
   if (open !== undefined && ownCertificate === undefined)
     yield {
       id: 'open-to-all',

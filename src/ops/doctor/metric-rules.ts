@@ -1,4 +1,5 @@
 /** Findings from the members' metrics: leadership, disk, network, descriptors, history. */
+import { inferRevisionBumps } from '../../api/revision-bump.ts';
 import { humanBytes } from '../../base/text/human-bytes.ts';
 import type { ScrapedMetrics } from '../../client/health/metrics-text.ts';
 import { metricsIfSameMember } from '../../client/health/observation.ts';
@@ -55,19 +56,19 @@ const freeBytes = { warning: 512 * 2 ** 20, critical: 128 * 2 ** 20 };
 const history = { least: 100_000, perKey: 10 };
 
 export function* findMetricProblems(c: RuleContext): Generator<DoctorFinding, void> {
-  for (const met of c.met) {
-    const metrics = metricsIfSameMember(met.probe);
-    const about = { member: met.id.toString(16) };
-    yield* checkLatency(c, met, about);
+  for (const member of c.responding) {
+    const metrics = metricsIfSameMember(member.probe);
+    const about = { member: member.id.toString(16) };
+    yield* checkLatency(c, member, about);
     if (metrics === undefined) continue;
-    yield* checkEventRates(c, met, metrics, about);
+    yield* checkEventRates(c, member, metrics, about);
     const used = (metrics.sum('process_open_fds') ?? 0) / (metrics.sum('process_max_fds') ?? Infinity);
     if (used > descriptorShare)
       yield {
         ...about,
         id: 'descriptors',
         severity: 'warning',
-        what: `${met.name} has used ${Math.round(100 * used)} % of its file descriptor limit`,
+        what: `${member.name} has used ${Math.round(100 * used)} % of its file descriptor limit`,
         remedy: 'raise the limit: LimitNOFILE= of its systemd unit, or ulimit -n',
       };
     const [open = 0, limit = Infinity] = ['tsetcd_connections', 'tsetcd_connections_max'].map((name) =>
@@ -78,7 +79,7 @@ export function* findMetricProblems(c: RuleContext): Generator<DoctorFinding, vo
         ...about,
         id: 'connections',
         severity: 'warning',
-        what: `${met.name} has ${open} connections, and refuses new clients at its limit of ${limit}`,
+        what: `${member.name} has ${open} connections, and refuses new clients at its limit of ${limit}`,
         remedy: `${adviseOnConnectionLimit(limit)}. At the limit, its log names the busiest address`,
       };
     const free = metrics.sum('tsetcd_disk_free_bytes') ?? Infinity;
@@ -87,16 +88,16 @@ export function* findMetricProblems(c: RuleContext): Generator<DoctorFinding, vo
         ...about,
         id: 'disk-space',
         severity: free < freeBytes.critical ? 'critical' : 'warning',
-        what: `${met.name} has ${humanBytes(free)} left on its disk, and stops when that is full`,
-        remedy: `remove other files there, or give it a larger disk. If history fills it (docs/runbooks/nospace.md), run: ${c.freeSpaceCommand(met.id)}  # ${compactionWarning}`,
+        what: `${member.name} has ${humanBytes(free)} left on its disk, and stops when that is full`,
+        remedy: `remove other files there, or give it a larger disk. If history fills it (docs/runbooks/nospace.md), run: ${c.freeSpaceCommand(member.id)}  # ${compactionWarning}`,
       };
-    yield* checkRevisionCount(c, met, metrics, about);
+    yield* checkRevisionCount(c, member, metrics, about);
   }
 }
 
 /** Describes the members that have recently started after an unclean stop. They run again, so this is no finding. */
-export function listUncleanStarts({ met }: RuleContext): string[] {
-  return met.flatMap(({ name, probe }) => {
+export function listUncleanStarts({ responding }: RuleContext): string[] {
+  return responding.flatMap(({ name, probe }) => {
     const { upMs = Infinity } = probe;
     if (metricsIfSameMember(probe)?.sum('tsetcd_started_after_unclean_stop') !== 1 || upMs >= uncleanStartMs) return [];
     const ago = upMs < 60_000 ? 'less than a minute' : pluralizeCount(Math.floor(upMs / 60_000), 'minute');
@@ -185,7 +186,9 @@ function* checkRevisionCount(
   const compacted = metrics.sum('etcd_debugging_mvcc_compact_revision');
   const keys = metrics.sum('etcd_debugging_mvcc_keys_total');
   if (compacted === undefined || keys === undefined) return;
-  const kept = (status.header?.revision ?? 0) - Math.max(0, compacted);
+  const [oldest, newest] = [Math.max(0, compacted), status.header?.revision ?? 0];
+  // A promotion skips billions of revisions.
+  const kept = newest - oldest - inferRevisionBumps(oldest, newest);
   if (kept < history.least || kept < keys * history.perKey) return;
   yield {
     ...about,

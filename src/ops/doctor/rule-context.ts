@@ -36,7 +36,7 @@ export interface RespondingMember {
 
 export class RuleContext {
   readonly facts: DoctorFacts;
-  readonly met: readonly RespondingMember[];
+  readonly responding: readonly RespondingMember[];
   readonly health: ClusterHealth;
   readonly revision: number;
   readonly #program: string;
@@ -44,21 +44,22 @@ export class RuleContext {
   constructor(facts: DoctorFacts, program: string) {
     this.facts = facts;
     this.#program = program;
-    const met = new Map<bigint, RespondingMember>();
+    const responding = new Map<bigint, RespondingMember>();
     for (const probe of facts.probes) {
       const id = probe.status?.header?.memberId;
-      if (id !== undefined && probe.status !== undefined && !met.has(id))
-        met.set(id, { id, name: this.nameOf(id), probe, status: probe.status });
+      if (id !== undefined && probe.status !== undefined && !responding.has(id))
+        responding.set(id, { id, name: this.nameOf(id), probe, status: probe.status });
     }
-    this.met = [...met.values()];
-    const members = facts.members ?? this.met.map(({ id, status, probe }) => memberFromStatus(id, status, probe));
+    this.responding = [...responding.values()];
+    const members =
+      facts.members ?? this.responding.map(({ id, status, probe }) => memberFromStatus(id, status, probe));
     this.health = computeClusterHealth(
       members,
       facts.probes,
       facts.peerProbes ?? [],
       probesWithLatestMetrics(facts.probes, facts.latencies ?? []),
     );
-    this.revision = Math.max(0, ...this.met.map(({ status }) => status.header?.revision ?? 0));
+    this.revision = Math.max(0, ...this.responding.map(({ status }) => status.header?.revision ?? 0));
   }
 
   nameOf(id: bigint): string {
@@ -71,11 +72,11 @@ export class RuleContext {
   }
 
   isPresent(id: bigint): boolean {
-    return this.met.some((m) => m.id === id);
+    return this.responding.some((m) => m.id === id);
   }
 
   isLearner(id: bigint | undefined): boolean {
-    return this.met.some((m) => m.id === id && m.status.isLearner);
+    return this.responding.some((m) => m.id === id && m.status.isLearner);
   }
 
   /**
@@ -101,8 +102,8 @@ export class RuleContext {
    * rejects most commands) or of a partitioned member (where they hang), other endpoints are added explicitly.
    */
   command(words: string): string {
-    const fit = this.met.filter(({ status }) => !status.isLearner && status.leader !== 0n);
-    const given = this.met.filter(({ probe }) => probe.given);
+    const fit = this.responding.filter(({ status }) => !status.isLearner && status.leader !== 0n);
+    const given = this.responding.filter(({ probe }) => probe.given);
     const isGivenFit = fit.some((m) => given.includes(m)) && given.every(({ status }) => status.leader !== 0n);
     if (this.facts.called !== undefined && (isGivenFit || fit.length === 0))
       return this.#formatCommand(words, undefined);
@@ -114,7 +115,7 @@ export class RuleContext {
     const wanted =
       at === undefined
         ? this.#voterEndpoints()
-        : this.met.filter(({ id }) => id === at).map((m) => this.#exclusiveEndpoint(m));
+        : this.responding.filter(({ id }) => id === at).map((m) => this.#exclusiveEndpoint(m));
     const given = this.facts.probes.filter((v) => v.given).map((v) => v.endpoint);
     const isSame = wanted.length === given.length && wanted.every((endpoint) => given.includes(endpoint));
     return this.#formatCommand(words, isSame && this.facts.called !== undefined ? undefined : wanted);
@@ -127,7 +128,7 @@ export class RuleContext {
 
   /** The endpoints of all voters that responded; if none did, the endpoints that `doctor` was called with. */
   #voterEndpoints(): string[] {
-    const voters = this.met.filter(({ status }) => !status.isLearner).map((m) => this.#exclusiveEndpoint(m));
+    const voters = this.responding.filter(({ status }) => !status.isLearner).map((m) => this.#exclusiveEndpoint(m));
     return voters.length === 0 ? this.facts.probes.filter((v) => v.given).map((v) => v.endpoint) : voters;
   }
 
@@ -148,16 +149,16 @@ export class RuleContext {
   /** The members in the form that `diagnoseClusterHealth` needs. */
   lines(): MemberOverview[] {
     return this.health.members.map((m): MemberOverview => {
-      const met = this.met.find(({ id }) => id === m.id);
+      const answer = this.responding.find(({ id }) => id === m.id);
       const known = this.facts.members?.find(({ ID }) => ID === m.id);
       return {
         id: m.id.toString(16),
         name: m.name,
         peerUrls: known?.peerURLs ?? [],
-        clientUrls: known?.clientURLs ?? (met === undefined ? [] : [met.probe.endpoint]),
+        clientUrls: known?.clientURLs ?? (answer === undefined ? [] : [answer.probe.endpoint]),
         urlProblems: known && m.invalidUrls?.map(describeUrlProblem),
         learner: m.learner,
-        status: met === undefined ? undefined : statusLine(met),
+        status: answer === undefined ? undefined : statusLine(answer),
         presence: m.presence,
         takesPart: m.takesPart,
         apartFrom: m.apartFrom?.map((id) => id.toString(16)),

@@ -11,7 +11,7 @@ import { sleep } from '../../base/sleep.ts';
 import { areSameMemberUrls } from '../../base/text/member-url.ts';
 import { quoteShellWord } from '../../base/text/shell-word.ts';
 import { Client } from '../../client/client.ts';
-import { etcdErrorName } from '../../client/errors.ts';
+import { etcdErrorName, ignoreRpcError } from '../../client/errors.ts';
 import { probeEndpoint, type ProbeOptions } from '../../client/health/endpoint-probe.ts';
 import { metricsIfSameMember } from '../../client/health/observation.ts';
 import { reportsReachedUrls } from '../../client/health/peer-links.ts';
@@ -25,6 +25,7 @@ import {
   planMembership,
   previewMembership,
 } from './membership-plan.ts';
+import { askForMembers } from '../../client/health/member-list.ts';
 
 /** How long to wait for the next change to become possible, ms. The script waits as long for healthy members. */
 const waitMsMax = 120_000;
@@ -203,15 +204,7 @@ async function queryEndpoint(endpoint: string, options: ProbeOptions): Promise<E
 
 async function listMembersAt(endpoint: string, options: ProbeOptions): Promise<readonly Member[] | undefined> {
   const client = new Client({ ...options.client, endpoints: [endpoint] });
-  try {
-    const timeoutMs = options.probeTimeoutMs;
-    return (await client.call(Cluster.memberList, { linearizable: true }, { timeoutMs })).members;
-  } catch (error) {
-    if (error instanceof RpcError) return undefined;
-    throw error;
-  } finally {
-    client.close();
-  }
+  return (await askForMembers(client, true, { timeoutMs: options.probeTimeoutMs }).catch(ignoreRpcError))?.members;
 }
 
 /** Returns the obstacle if the change may succeed later. @throws OperationError */

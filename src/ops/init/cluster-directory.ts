@@ -145,7 +145,7 @@ export function readContextName(dir: string): string | undefined {
   return existsSync(path) ? /^context=['"]?([\w.-]+)/m.exec(readLimitedFile(path).toString())?.[1] : undefined;
 }
 
-/** Whether setup.sh is from a version that would ignore `--add-members`, or the names after it. */
+/** Whether the stored setup.sh would ignore `--add-members`, or the names after it, and so needs `--update-scripts`. */
 export function isSetupScriptOutdated(dir: string): boolean {
   const path = join(dir, adminDir, 'setup.sh');
   return existsSync(path) && !readLimitedFile(path).toString().includes('add-named-members');
@@ -162,7 +162,7 @@ export function updateScripts(dir: string): string[] {
     [join(dir, adminDir, 'setup.sh'), () => deploy.setupScript.replace('@CONTEXT@', context)],
     ...readdirSync(dir).flatMap((name): typeof edits => [
       [join(dir, name, 'install.sh'), () => deploy.installScript],
-      // A unit may have the administrator's changes.
+      // A unit may have the administrator's changes, so it is edited. A removed member exits with 0, and must stay down.
       [
         join(dir, name, 'tsetcd.service'),
         (old) => old.replace(/^(RestartPreventExitStatus=)(?=2 20 21)/m, (key) => `${key}0 `),

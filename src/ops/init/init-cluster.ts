@@ -26,7 +26,7 @@ import {
   userNames,
 } from './member-spec.ts';
 import { parseEnvironmentFile, readScrapeTarget } from './settings-text.ts';
-import { decodeTextWithBom } from '../../base/text/file-text.ts';
+import { decodeSecretText, decodeText } from '../../base/text/file-text.ts';
 import { splitHostPort } from '../../base/host-port.ts';
 
 export interface InitOptions {
@@ -156,7 +156,7 @@ function parseBackupJob({
 function readBackupJob({ dir, backupTo, backupHost }: InitOptions, job: files.BackupJobSpec): files.BackupJobSpec {
   const [jobFile, scrapeFile] = [join(dir, backupDir, 'backup.env'), join(dir, adminDir, 'prometheus.yml')];
   const saved = existsSync(jobFile)
-    ? parseEnvironmentFile(decodeTextWithBom(readLimitedFile(jobFile))).variables
+    ? parseEnvironmentFile(decodeSecretText(readLimitedFile(jobFile))).variables
     : undefined;
   const location = saved?.get('BACKUP_LOCATION') ?? job.location;
   const isMoved =
@@ -168,7 +168,7 @@ function readBackupJob({ dir, backupTo, backupHost }: InitOptions, job: files.Ba
     );
   // Only the scrape job names the machine.
   const target =
-    existsSync(scrapeFile) && readScrapeTarget(decodeTextWithBom(readLimitedFile(scrapeFile)), 'etcd-backup');
+    existsSync(scrapeFile) && readScrapeTarget(decodeText(readLimitedFile(scrapeFile), scrapeFile), 'etcd-backup');
   return { ...job, ...(backupHost === undefined ? splitHostPort(String(target)) : {}), location };
 }
 
@@ -211,7 +211,7 @@ async function writeAdmin(dir: string, { added, backup, context }: InitPlan, now
 
 async function writeBackupJob(dir: string, admin: string, plan: InitPlan, nowMs: number): Promise<void> {
   const path = join(admin, 'identity.txt');
-  const identity = /^\s*(AGE-SECRET-KEY-\S+)/m.exec(decodeTextWithBom(readLimitedFile(path)))?.[1] ?? '';
+  const identity = /^\s*(AGE-SECRET-KEY-\S+)/m.exec(decodeSecretText(readLimitedFile(path)))?.[1] ?? '';
   const recipient = await identityToRecipient(identity).catch(() => {
     throw usageError('invalidIdentity', `${path} does not hold the backups' private key`);
   });

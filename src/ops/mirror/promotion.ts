@@ -7,9 +7,10 @@ import { KV } from '../../api/gen/methods.ts';
 import type { KeyValue } from '../../api/gen/mvccpb.ts';
 import type { MessageInit } from '../../api/proto-io.ts';
 import { emptyBytes, utf8Bytes } from '../../base/bytes.ts';
-import { promotedKey } from '../../bulk/mirror-keys.ts';
+import { demotedKey, promotedKey } from '../../bulk/mirror-keys.ts';
 import { isTxnTooLarge } from '../../bulk/txn-splitter.ts';
 import type { Client } from '../../client/client.ts';
+import { mayWriteHaveApplied } from '../../client/failover/retry.ts';
 import type { CallOptions } from '../../wire/channel.ts';
 import { readMirrorKeys, recordKey } from './record.ts';
 import { SideError } from './side.ts';
@@ -57,12 +58,27 @@ export async function promote(client: Client, call: CallOptions): Promise<Promot
     );
   }
 
+  const mark = (): Promise<unknown> => client.call(KV.put, { key: promotedKey }, call);
   const searched = await readRecords();
-  if (!(await resetCopies(searched))) await client.call(KV.put, { key: promotedKey }, call);
+  // A leader that dies takes the write with it. It can be repeated, and by the timeout there is a new leader.
+  if (!(await resetCopies(searched)))
+    await mark().catch((error: Error) => (mayWriteHaveApplied(error) ? mark() : Promise.reject(error)));
   // A running mirror may have copied positions during the search. By now it can no longer write.
   const isSearched = ({ modRevision }: KeyValue): boolean => searched.some((kv) => kv.modRevision === modRevision);
   await resetCopies((await readRecords()).filter((record) => !isSearched(record)));
   return result;
+}
+
+/**
+ * Lets mirrors write to a promoted cluster again. Without the record of that, the next mirror would discard the writes
+ * that were made since the promotion.
+ */
+export async function demote(client: Client, call: CallOptions): Promise<void> {
+  const demotion = {
+    compare: [{ key: promotedKey, target: Target.VERSION, version: 0 }],
+    failure: [{ requestDeleteRange: { key: promotedKey } }, { requestPut: { key: demotedKey } }],
+  };
+  await client.call(KV.txn, demotion, call);
 }
 
 /**

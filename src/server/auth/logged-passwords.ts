@@ -11,10 +11,16 @@ export class LoggedPasswordHasher {
   readonly #hasher: PasswordHasher;
   readonly #cost: number;
   readonly #results = new WeakMap<InternalRaftRequest, LoggedPasswordResult>();
+  readonly #hashed = new WeakSet<object>();
 
   constructor(hasher: PasswordHasher, cost: number) {
     this.#hasher = hasher;
     this.#cost = cost;
+  }
+
+  /** Whether this is the `authUserAdd` or `authUserChangePassword` of a request that `hash` has made. */
+  hasHashed(part: object): boolean {
+    return this.#hashed.has(part);
   }
 
   /** See `AuthStore.hashLoggedPassword`. */
@@ -28,6 +34,7 @@ export class LoggedPasswordHasher {
         const hashed = { password: '', hashedPassword: Buffer.from(hash, 'latin1').toString('base64') };
         const authUserAdd = add && { ...add, ...hashed };
         const authUserChangePassword = change && { ...change, ...hashed };
+        this.#hashed.add(authUserAdd ?? authUserChangePassword ?? request);
         if (failure === undefined)
           this.#results.set(request, { request: { ...request, authUserAdd, authUserChangePassword } });
         else if (failure === 'too-long') this.#results.set(request, { error: errors.noPasswordUser });

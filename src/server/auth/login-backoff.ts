@@ -199,8 +199,8 @@ export class LoginBackoff {
     const own = { host: loginCallerHost(newcomer), name: loginSourceKey(newcomer) };
     const crowded = maxByCount([...hosts.keys()], (host) => hosts.get(host) ?? 0);
     const isNeighbour = crowded === own.host;
-    const there = [...this.#senders.values()].filter((s) => s.host === crowded);
-    const most = maxByCount(there, (s) => s.waiting);
+    const atCrowdedHost = [...this.#senders.values()].filter((s) => s.host === crowded);
+    const most = maxByCount(atCrowdedHost, (s) => s.waiting);
     if (crowded === undefined || most === undefined) return false;
     const spare = isNeighbour
       ? most.waiting - (this.#senders.get(own.name)?.waiting ?? 0)

@@ -55,7 +55,7 @@ const queueKeyEnd = /\/(?:(?:permit-[\da-f]+\/)?([1-9a-f][\da-f]{0,15})|(?:read|
 const queueKeyEndBytesMax = 64;
 
 /** The key of a lock or an election, such as `NAME/LEASE`, differs each time. Its user needs all of `NAME/`. */
-function widenToQueue(missing: MissingPermission, isLease: (id: bigint) => boolean): MissingPermission {
+export function widenToQueue(missing: MissingPermission, isLease: (id: bigint) => boolean): MissingPermission {
   const start = Math.max(0, missing.key.length - queueKeyEndBytesMax);
   const end = queueKeyEnd.exec(bytesToLatin1(missing.key.subarray(start)));
   if (end === null || missing.rangeEnd.length > 0 || (end[1] !== undefined && !isLease(BigInt(`0x${end[1]}`))))

@@ -7,6 +7,7 @@ import { ConfChangeType, type Entry, EntryType, type HardState, type MemberId } 
 import type { ServerConfig } from '../config/config.ts';
 import { ClusterMembership } from '../membership/cluster.ts';
 import { decodeMemberContext, encodeMemberContext, type ClusterMember } from '../membership/member-json.ts';
+import { readRevisionRaise } from '../membership/revision-bump.ts';
 import type { Backend } from '../../store/backend.ts';
 
 export interface ForceNewClusterOptions {
@@ -89,6 +90,7 @@ function membersAfter({
   );
   for (const entry of entries) {
     if (entry.Type !== EntryType.EntryConfChange || entry.Index <= backend.consistentIndex) continue;
+    if (readRevisionRaise(entry) !== undefined) continue;
     const change = ConfChangeCodec.decode(entry.Data);
     if (change.nodeId === 0n || cluster.validate(change, config.maxLearners) !== undefined) continue;
     if (change.type === ConfChangeType.ConfChangeRemoveNode) {

@@ -61,15 +61,15 @@ export async function bootstrapFromDataDir(
     checkJoinData(current, former);
     const isRestoredAlone = isFirstStartOfLoneRestore(options, former);
     refuseStartIf(await checkDataStart(current, former, otherInitialPeerUrls(options.config), { isRestoredAlone }));
-    const left = findRejoinableMembers(recovered.entries);
+    const forcedOut = findRejoinableMembers(recovered.entries);
     const newerCopy =
-      left.length > 0 ? await options.copyInUse?.({ wal: recovered, snapshotIndex, snapshotTerm }) : undefined;
-    refuseStartIf(await checkForcedStart(current, { ...former, left, newerCopy }));
-    await checkRemovedStart(current, { ...former, left });
+      forcedOut.length > 0 ? await options.copyInUse?.({ wal: recovered, snapshotIndex, snapshotTerm }) : undefined;
+    refuseStartIf(await checkForcedStart(current, { ...former, forcedOut, newerCopy }));
+    await checkRemovedStart(current, { ...former, forcedOut });
     checkFlaggedMembers(current, memberId);
     const state = await resumeFromLog(options, former, snapshotter);
     // After a forced start, the next start needs the log.
-    return options.config.forceNewCluster || left.length > 0 ? state : await snapshotLegacyEntries(state);
+    return options.config.forceNewCluster || forcedOut.length > 0 ? state : await snapshotLegacyEntries(state);
   } catch (error) {
     await wal.close();
     throw error;

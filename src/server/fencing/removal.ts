@@ -16,7 +16,7 @@ export class MemberRemovedError extends Error {
 
 /**
  * The directories that may have the marker `removed`. It is written beside the log that it describes, so that a restored
- * log does not inherit it. Development builds of 0.3.1 wrote it to the member's directory.
+ * log does not inherit it. A stored one also counts in the member's directory.
  */
 export const listRemovalMarkerDirs = ({ walDir, memberDir }: MemberPaths): string[] => [walDir, memberDir];
 

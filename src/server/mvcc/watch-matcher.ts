@@ -26,10 +26,10 @@ export class WatchMatcher<T extends WatchedKeyRange> {
       this.#ranges.add(item);
       return;
     }
-    const there = this.#keys.get(item.keyText);
-    if (there === undefined) this.#keys.set(item.keyText, item);
-    else if (there instanceof Set) there.add(item);
-    else this.#keys.set(item.keyText, new Set([there, item]));
+    const existing = this.#keys.get(item.keyText);
+    if (existing === undefined) this.#keys.set(item.keyText, item);
+    else if (existing instanceof Set) existing.add(item);
+    else this.#keys.set(item.keyText, new Set([existing, item]));
   }
 
   /** Removes an item, which must be present. */
@@ -39,10 +39,10 @@ export class WatchMatcher<T extends WatchedKeyRange> {
       this.#ranges.delete(item);
       return;
     }
-    const there = this.#keys.get(item.keyText);
-    if (there instanceof Set) {
-      there.delete(item);
-      if (there.size === 0) this.#keys.delete(item.keyText);
+    const existing = this.#keys.get(item.keyText);
+    if (existing instanceof Set) {
+      existing.delete(item);
+      if (existing.size === 0) this.#keys.delete(item.keyText);
     } else this.#keys.delete(item.keyText);
   }
 

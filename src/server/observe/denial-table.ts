@@ -11,8 +11,6 @@ const rowsMax = 100;
 /** Longer keys and names are truncated, which keeps the table below 100 KB. */
 const keyBytesMax = 256;
 const nameCharsMax = 120;
-/** A report names this many of a role's other users, and counts the rest. */
-const otherUsersMax = 10;
 
 /** Keys are in latin1. They are empty if the call needs the root role. */
 interface Denial {
@@ -62,8 +60,7 @@ export class DenialTable {
       const info = { username: row.user, revision: auth.revision };
       const may = (write: boolean): boolean =>
         (key.length === 0 ? auth.checkAdmin(info) : auth.checkRange(info, key, rangeEnd, write)) === undefined;
-      const { name = '', users = [] } = roles.get(row.user) ?? {};
-      const others = users.slice(0, otherUsersMax + 1).filter((user) => user !== row.user);
+      const { name = '', isNew = true } = roles.get(row.user) ?? {};
       return {
         ...row,
         key,
@@ -71,10 +68,10 @@ export class DenialTable {
         ageMs: Math.round(nowMs - atMs),
         mayRead: may(false),
         mayWrite: may(true),
-        role: users.length > 0 ? truncateName(name) : '',
-        newRole: users.length > 0 ? '' : truncateName(name),
-        otherUsers: others.slice(0, otherUsersMax).map(truncateName),
-        roleUserCount: users.length,
+        role: isNew ? '' : truncateName(name),
+        newRole: isNew ? truncateName(name) : '',
+        otherUsers: [],
+        roleUserCount: isNew ? 0 : 1,
         userExists: roles.has(row.user),
         nameTruncated: Math.max(row.user.length, name.length) > nameCharsMax,
       };

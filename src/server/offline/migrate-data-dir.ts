@@ -142,12 +142,12 @@ function migrateDataDir(
     const to = stripTrailingSlashes(options.to);
     const toWalDir = options.toWalDir === '' ? '' : stripTrailingSlashes(options.toWalDir);
     const old = await openMemberDir(tool, options.dataDir, options.walDir, { reads: true });
-    let made: IncompleteDataDir | undefined;
+    let incomplete: IncompleteDataDir | undefined;
     try {
       // Also recognize a tsetcd directory by its store directory. A graceful shutdown can leave a bbolt file next to
       // the store, which makes the data directory look like etcd's.
-      const left = kind === 'tsetcd' && disk.stat(old.paths.backendDir) !== undefined;
-      if (old.kind !== kind && !left)
+      const hasStore = kind === 'tsetcd' && disk.stat(old.paths.backendDir) !== undefined;
+      if (old.kind !== kind && !hasStore)
         throw new OfflineToolError(
           kind === 'etcd'
             ? `${old.paths.dataDir} is already a tsetcd data directory`
@@ -158,7 +158,7 @@ function migrateDataDir(
       if (kind === 'etcd') inspectBoltFile(disk, old.database, tool.salvage?.leftOut);
       const raft = readRaftState(tool, old.paths);
       const { NodeID: memberId, ClusterID: clusterId } = Metadata.decode(raft.wal.metadata);
-      const createTarget = (): IncompleteDataDir => (made ??= createIncompleteDataDir(disk, to, toWalDir));
+      const createTarget = (): IncompleteDataDir => (incomplete ??= createIncompleteDataDir(disk, to, toWalDir));
       const moved = await moveStore(old.paths, raft, () => createTarget().paths);
       const { paths } = createTarget();
       copyTreeDurably(disk, `${old.paths.dataDir}/fixtures`, `${paths.dataDir}/fixtures`);
@@ -172,7 +172,7 @@ function migrateDataDir(
         );
       return { memberId, clusterId, ...moved };
     } finally {
-      made?.release();
+      incomplete?.release();
       old.release();
     }
   });

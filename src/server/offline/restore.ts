@@ -132,10 +132,10 @@ export function restoreSnapshot(
       'snap-dir': `${dataDir}/member/snap`,
     });
     const source = await openSource(tool, options.path);
-    let made: IncompleteDataDir | undefined;
+    let incomplete: IncompleteDataDir | undefined;
     try {
-      made = createIncompleteDataDir(disk, dataDir, walDir);
-      const { paths } = made;
+      incomplete = createIncompleteDataDir(disk, dataDir, walDir);
+      const { paths } = incomplete;
       // Create the database files before verifying the snapshot, as etcdutl does. If verification fails, these files
       // remain, so another restore into the same directory is refused.
       createDatabaseLayout(disk, paths.snapDir);
@@ -146,7 +146,7 @@ export function restoreSnapshot(
       if (options.exportsBbolt === true) await exportRestoredStore(tool, paths);
       if (options.checksFirstStart === true)
         disk.open(`${paths.memberDir}/${restoredMarkerFile}`, { write: true, create: true }).close();
-      made.complete();
+      incomplete.complete();
       for (const m of founding.members)
         log.info('added member', {
           'cluster-id': formatIdAsHex(founding.clusterId),
@@ -163,7 +163,7 @@ export function restoreSnapshot(
       });
       return { dataDir, walDir: shownWalDir, memberId: founding.memberId, clusterId: founding.clusterId, ...built };
     } finally {
-      made?.release();
+      incomplete?.release();
       source.close();
     }
   });

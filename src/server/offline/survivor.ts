@@ -115,12 +115,12 @@ export function readSurvivingMember(
         checkLog(store, own, { paths, logIsElsewhere: walDir !== '' });
         // Include the members that an earlier `cluster rescue` removed, since they may have recovered. Take them from
         // the raft log, because the store drops them at the next start.
-        const left = findRejoinableMembers(own.wal.entries).filter(({ id }) => !members.some((m) => m.id === id));
+        const forcedOut = findRejoinableMembers(own.wal.entries).filter(({ id }) => !members.some((m) => m.id === id));
         return {
           dataDir: paths.dataDir,
           memberId,
           clusterId,
-          members: [...members, ...left],
+          members: [...members, ...forcedOut],
           removed: readRemovedIds(store, wal.entries),
           rescuedFrom: before?.copy,
           lost: readLostEntriesReason(tool.disk, paths.walDir),

@@ -352,9 +352,12 @@ export class HttpTransport implements PeerTransport, FencingTransport {
     this.#peers.get(id)?.detach(kind, response, 'the peer closed the stream');
   }
 
-  versions(done: (versions: ReadonlyMap<MemberId, PeerVersion | undefined>) => void): void {
+  versions(
+    done: (versions: ReadonlyMap<MemberId, PeerVersion | undefined>) => void,
+    timeoutMs = this.#options.writeTimeoutMs,
+  ): void {
     const fetchVersion = (peer: Peer, answer: (version: PeerVersion | undefined) => void): void =>
-      fetchPeerVersion(peer.client, this.#options.writeTimeoutMs, (version, error) => {
+      fetchPeerVersion(peer.client, timeoutMs, (version, error) => {
         if (version === undefined && !this.#stopped) {
           const address = `${peer.client.urls[0] ?? ''}/version`;
           this.#log.warn('failed to reach the peer URL', { address, 'remote-member-id': peer.id, error });

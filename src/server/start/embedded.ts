@@ -51,7 +51,7 @@ export function embeddedServerOptions(
     config,
     clock,
     random,
-    hasher: new PasswordWorker(),
+    hasher: new PasswordWorker({ clock }),
     tokens: createTokenProvider(parseAuthTokenOptions(config.authToken), {
       clock,
       random,

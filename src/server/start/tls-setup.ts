@@ -35,8 +35,8 @@ async function loadOrCreateTlsFiles(
   log: Log,
 ): Promise<TlsFiles> {
   let paths = tls;
-  const made = tls.auto && tls.certFile === '' && tls.keyFile === '';
-  if (made) {
+  const isSelfSigned = tls.auto && tls.certFile === '' && tls.keyFile === '';
+  if (isSelfSigned) {
     try {
       const { ensureSelfSignedCert } = await import('../../host/tls/self-signed.ts');
       const hosts = urls.map(formatListenAddress);
@@ -58,7 +58,7 @@ async function loadOrCreateTlsFiles(
     ciphers: config.cipherList,
     minVersion: config.tlsMinVersion,
     maxVersion: config.tlsMaxVersion,
-    selfSigned: made,
+    selfSigned: isSelfSigned,
     log,
   });
 }

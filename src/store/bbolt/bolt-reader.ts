@@ -67,6 +67,10 @@ export interface BoltCursor {
   readonly keyAt: number;
   readonly keyBytes: number;
   readonly valueBytes: number;
+  /** Whether the entry continues on a further page, where the next entry's key follows it. */
+  readonly endsBeforeKeyOnLaterPage: boolean;
+  /** Skips a corrupt entry, so that the following keys need not sort after its key. Needs `onCorruption`. */
+  reject(): void;
 }
 
 type Root = { readonly page: number } | { readonly inline: Buffer };
@@ -249,6 +253,8 @@ class TreeCursor implements BoltCursor {
   /** The length of the current key; −1 before the first entry. */
   #keyBytes = -1;
   valueBytes = 0;
+  /** The key before the current one, if corruption is skipped. */
+  #previous: [bytes: Buffer, keyAt: number, keyBytes: number] = [this.bytes, 0, -1];
 
   constructor(reader: BoltReader, root: Root, ofBuckets: boolean) {
     this.#reader = reader;
@@ -272,6 +278,11 @@ class TreeCursor implements BoltCursor {
   get value(): Uint8Array {
     const at = this.keyAt + this.keyBytes;
     return this.bytes.subarray(at, at + this.valueBytes);
+  }
+  get endsBeforeKeyOnLaterPage(): boolean {
+    const { index, count } = this.#stack[this.#stack.length - 1] as Frame;
+    const { pageBytes } = this.#reader.meta;
+    return index < count && (this.keyAt % pageBytes) + this.keyBytes + this.valueBytes > pageBytes;
   }
   /** The page of the current entry, for messages. */
   get page(): number {
@@ -301,6 +312,13 @@ class TreeCursor implements BoltCursor {
     }
   }
 
+  reject(): void {
+    const [bytes, keyAt, keyBytes] = this.#previous;
+    this.bytes = bytes;
+    this.keyAt = keyAt;
+    this.#keyBytes = keyBytes;
+  }
+
   /** Reports the error, or throws it if corruption should abort the traversal. */
   #reportOrThrow(error: unknown): void {
     const { onCorruption, path } = this.#reader;
@@ -328,6 +346,7 @@ class TreeCursor implements BoltCursor {
       (this.#reader.onCorruption !== undefined && this.#isOutOfOrder(frame, start, keyBytes))
     )
       this.#fail(id, 'keysOutOfOrder', 'keys out of order');
+    if (this.#reader.onCorruption !== undefined) this.#previous = [this.bytes, this.keyAt, this.#keyBytes];
     this.bytes = run;
     this.keyAt = start;
     this.#keyBytes = keyBytes;

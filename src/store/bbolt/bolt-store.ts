@@ -2,7 +2,13 @@
 import type { BackendView, BucketName, RevisionRow, RowScan } from '../backend.ts';
 import { bucketNames } from '../backend.ts';
 import { type BoltCursor, BoltFormatError, type BoltReader } from './bolt-reader.ts';
-import { isRevisionKey, readRevisionKeyMain, readRevisionKeySub, tombstoneKeyBytes } from './revision-key.ts';
+import {
+  isRevisionKey,
+  readRevisionKeyMain,
+  readRevisionKeySub,
+  revisionKeyBytes,
+  tombstoneKeyBytes,
+} from './revision-key.ts';
 
 /** The highest main and sub revision that the revision log can store. */
 const mainMax = 2 ** 48 - 1;
@@ -71,6 +77,7 @@ class BoltRows implements RowScan {
       if (!(row instanceof BoltFormatError)) return row;
       if (this.#onCorruption === undefined) throw row;
       this.#onCorruption(row);
+      cursor.reject();
     }
     return undefined;
   }
@@ -87,6 +94,13 @@ class BoltRows implements RowScan {
       return this.#error('revisionOutOfSequence', `revision ${main}.${sub} cannot follow ${this.#main}.${this.#sub}`);
     if (!isEncodedKeyValue(value, tombstone))
       return this.#error('invalidKeyValue', `revision ${main}.${sub} is not a valid key-value record`);
+    // Only a leaf's first page has a header, so only the next key shows that a later page is corrupt.
+    if (
+      this.#onCorruption !== undefined &&
+      cursor.endsBeforeKeyOnLaterPage &&
+      !isRevisionKey(bytes, keyAt + keyBytes + value.length, revisionKeyBytes)
+    )
+      return this.#error('invalidKeyValue', `revision ${main}.${sub} ends on a corrupt page`);
     this.#main = main;
     this.#sub = sub;
     return { main, sub, tombstone, value };

@@ -124,7 +124,7 @@ export class KeyRangeCursor implements VersionCursor {
       this.#fillMerged(list, wanted);
       return;
     }
-    for (let there = this.#visible(this.#enter()); there; there = this.#visible(this.#nextKey())) {
+    for (let isAtKey = this.#visible(this.#enter()); isAtKey; isAtKey = this.#visible(this.#nextKey())) {
       const t = this.#tree;
       const p = t.payload;
       const v = t.view;
@@ -231,14 +231,14 @@ export class KeyRangeCursor implements VersionCursor {
    * Advances to the next version that is visible at the cursor's revision; returns false if it finds none. Pass `there`
    * = false if the tree is already past its last cell.
    */
-  #visible(there: boolean): boolean {
+  #visible(isAtKey: boolean): boolean {
     const t = this.#tree;
     for (;;) {
-      if (!there || !this.#isInside(t) || this.#scanBudget.left-- === 0) return false;
+      if (!isAtKey || !this.#isInside(t) || this.#scanBudget.left-- === 0) return false;
       // Go to the version that was visible at the revision, or to the next key, whose versions are
       // then checked in turn.
-      if (t.main > this.#rev) there = this.#olderVersion();
-      else if ((t.flags & indexCellFlag.tombstone) !== 0) there = this.#nextKey();
+      if (t.main > this.#rev) isAtKey = this.#olderVersion();
+      else if ((t.flags & indexCellFlag.tombstone) !== 0) isAtKey = this.#nextKey();
       else return true;
     }
   }

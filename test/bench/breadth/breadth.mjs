@@ -1,11 +1,13 @@
 // Prints how the CPU time and memory of jobs grow: those of jobs.mjs and wide-jobs.mjs with ten times the data, and
 // those of sparse-jobs.mjs with what they select. `--loads sparse,wide: locks` runs the jobs with such a part in their name.
+// `--loads deployment --baseline PROGRAM` runs only the rows of deployment.mjs, and compares them with another build.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { library } from '../loads.mjs';
 import { Cluster, commandFor, cpuSeconds, memoryMB } from '../members.mjs';
+import { measureDeployment } from './deployment.mjs';
 import { fillStore, jobs } from './jobs.mjs';
 import { fillSparseStore, groupBytes, sparseJobs } from './sparse-jobs.mjs';
 import { wideJobs, wideSetup } from './wide-jobs.mjs';
@@ -68,6 +70,8 @@ async function openInterfaces(cluster, processes) {
     dir: cluster.dir,
     endpoint: member.endpoint,
     command: (line, how) => run([...(/^util|--endpoints/.test(line) ? commandFor() : tsetcd), ...line.split(' ')], how),
+    /** Runs a script whose arguments are the words that start tsetcd. */
+    bash: (text) => run(['env', `ETCDCTL_ENDPOINTS=${member.endpoint}`, 'bash', '-c', text, 'bash', ...commandFor()]),
     library: (name, size) => run([process.execPath, script, member.url, name, String(size)]),
     http: (path, body) =>
       send(member.pid, `${member.url}/${path}`, body && { method: 'POST', body: JSON.stringify(body) }),
@@ -176,12 +180,14 @@ export const breadth = (count) => ({
   bare: true,
   once: true,
   only: 'tsetcd',
-  async run({ dir }, { loads }) {
+  runsBaselines: true,
+  async run({ dir }, { loads, baselines }) {
+    const isSelected = (name) => loads?.some((part) => name.includes(part)) ?? true;
     const [usual, sparse, wide] = [
       nameJobs('usual', jobs),
       nameJobs('sparse', sparseJobs),
       nameJobs('wide', wideJobs),
-    ].map((all) => all.filter(([name]) => loads?.some((part) => name.includes(part)) ?? true));
+    ].map((all) => all.filter(([name]) => isSelected(name)));
     const rows = [];
     if (usual.length > 0)
       rows.push(
@@ -196,6 +202,13 @@ export const breadth = (count) => ({
           ...wide,
         ])),
       );
+    if (isSelected('deployment'))
+      printTable(
+        "apply of 4,000 keys, and a light client's p99 beside it",
+        ['apply ms', 'min', 'max', 'p99 ms', 'min', 'max'],
+        await measureDeployment(dir, baselines),
+      );
+    if (rows.length === 0) return {};
     const findWorst = (field) => Math.max(0, ...rows.map((row) => row[field] ?? 0));
     return {
       worstCpuGrowth: findWorst('cpuGrowth'),

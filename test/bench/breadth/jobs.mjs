@@ -12,6 +12,12 @@ const orderKey = (i) => `shop/region-${i % 17}/${hex(i)}`;
 const order = (i) =>
   JSON.stringify({ order: hex(i), total: i * 1.25, items: times(1 + (i % 6), (j) => `sku-${hex(i + j)}`) });
 
+/** A deployment under two prefixes. It fits into one revision at both sizes. */
+const release = (keys, n) =>
+  JSON.stringify(
+    Object.fromEntries(times(keys, (i) => [`${i % 3 === 0 ? 'routes' : 'flags'}/${hex(i)}`, order(i + n)])),
+  );
+
 /** Writes `size` orders, and other data in proportion. */
 export async function fillStore(client, dir, size) {
   const { op, rpc } = library();
@@ -51,6 +57,8 @@ export async function fillStore(client, dir, size) {
     'nested.json': JSON.stringify(
       Object.fromEntries(times(size / 4, (i) => [`app${i}`, { cpu: 2, zones: ['x', 'y'] }])),
     ),
+    'release-1.json': release(size / 16, 1),
+    'release-2.json': release(size / 16, 2),
     'list.tmpl': '{{range .}}{{.}}\n{{end}}',
   };
   for (const [name, text] of Object.entries(files)) writeFileSync(join(dir, name), text);
@@ -84,6 +92,7 @@ const commandLines = [
   'locks locks/',
   'lock locks/other -- true',
   'lease list -w grid',
+  'locks locks/ -w table',
   'role get auditor',
   'role list',
   'user list -w grid',
@@ -160,6 +169,35 @@ async function repeat(n, work) {
 }
 const putLines = (n, prefix) => times(n, (i) => `put ${prefix}/${i} ${hex(i)}\n`).join('');
 
+const owned = '--prune routes/ --prune flags/ --except flags/manual/';
+const findRevision = async (client) => (await client.status()).header.revision;
+
+/** The cycle of a deployment. */
+const releaseJobs = {
+  'release: apply': (via) => via.command(`apply -f release-1.json ${owned} --yes`),
+  'release: diff -f': (via) => via.command(`diff -f release-2.json ${owned}`, { status: 1 }),
+  'release: --show-values': (via) => via.command(`apply -f release-2.json ${owned} --dry-run --show-values`),
+  'release: apply --atomic': (via) => via.command(`apply -f release-2.json ${owned} --atomic --yes`),
+  'release: rollback --revert': async (via, { client }) =>
+    via.command(`rollback routes/ flags/ --revert ${await findRevision(client)} --yes`),
+  'release: watch --times': (via, { size }) =>
+    via.command('watch flags/ --prefix --rev 1 --times -w jsonl', { lines: size / 16 }),
+  async 'release: copy in batches, rollback --revert'(via, { client }) {
+    const first = (await findRevision(client)) + 1;
+    await via.command('copy shop/ reverted/');
+    await via.command(`rollback reverted/ --revert ${first}-${await findRevision(client)} --yes`);
+  },
+  async 'release: rename and undo in the console'(via) {
+    const batch = { what: 'move', from: 'routes/', to: 'old-routes/', one: false };
+    const { revision } = JSON.parse(await via.console('plan', batch));
+    for (const back of [false, true]) await via.console('carryOut', { batch, revision, back });
+  },
+  'release: shell --bash': (via, { size }) =>
+    via.bash(
+      `eval "$("$@" shell --bash kv || echo exit 1)"; for i in {1..${size / 100}}; do kv put bash/$i x || exit; done; kv get shop/ --prefix`,
+    ),
+};
+
 export const jobs = {
   ...Object.fromEntries(commandLines.map((line) => [line, (via) => via.command(line)])),
   'put < VALUE': (via, { size }) => via.command('put large', { input: 'v'.repeat(20 * size) }),
@@ -207,6 +245,7 @@ export const jobs = {
   'console: move': (via) => carryOut(via, { what: 'move', from: 'duplicate/', to: 'moved/', one: false }),
   'console: delete': (via) => carryOut(via, { what: 'delete', ranges: [{ start: 'moved/', end: 'moved0' }] }),
   'console: rollback': (via, { revision }) => carryOut(via, { what: 'rollback', prefix: 'env/', to: revision }),
+  ...releaseJobs,
   'rollback shop/': (via, { revision }) => via.command(`rollback shop/ --to ${revision} --yes`),
   'compaction --physical': async (via) => {
     const { header } = JSON.parse(await via.http('v3/maintenance/status', {}));

@@ -196,6 +196,24 @@ const chores = {
   },
 };
 
+const scripts = {
+  head: 'connection | calls | etcdctl, ms | on Node, ms | times as fast | compiled, ms | times as fast',
+  rows: [
+    ['plain', ''],
+    ['TLS and a password', '-password'],
+  ].flatMap((row) => [20, 200, 2000].map((calls) => [...row, calls])),
+  cells(results, [label, suffix, calls]) {
+    const rounds = results[`scripts-${calls}${suffix}`]?.etcd ?? [];
+    const round = findMedianRound(rounds, (metrics) => metrics['node speed']);
+    if (round?.['compiled ms'] === undefined) return undefined;
+    const builds = ['node', 'compiled'].flatMap((name) => [
+      fixed(round[`${name} ms`], 0),
+      fixed(round[`${name} speed`], 1),
+    ]);
+    return [label, fixed(calls, 0), fixed(round['etcdctl ms'], 0), ...builds];
+  },
+};
+
 const outages = {
   head: 'fault | gap, s: etcd | tsetcd | failed, %: etcd | tsetcd | Go failed, %: etcd | tsetcd | leases lost: etcd | tsetcd',
   rows: [
@@ -236,13 +254,18 @@ const formatLine = (cells) => `| ${cells.join(' | ')} |`.replaceAll(/ {2,}/g, ' 
  * @returns the Markdown lines of each table that has a measured row, and the labels of its other rows
  */
 export function formatTables(results) {
-  return [rates, costs, authChanges, ceilings, storeWork, storeLatency, commands, chores, outages].flatMap((table) => {
-    const rows = table.rows.map((row) => table.cells(results, row));
-    const missing = table.rows.filter((_, i) => rows[i] === undefined).map(([label]) => label);
-    if (missing.length === rows.length) return [];
-    const head = table.head.split(' | ');
-    return [
-      { lines: [formatLine(head), `|${'---|'.repeat(head.length)}`, ...rows.filter(Boolean).map(formatLine)], missing },
-    ];
-  });
+  return [rates, costs, authChanges, ceilings, storeWork, storeLatency, commands, scripts, chores, outages].flatMap(
+    (table) => {
+      const rows = table.rows.map((row) => table.cells(results, row));
+      const missing = table.rows.filter((_, i) => rows[i] === undefined).map(([label]) => label);
+      if (missing.length === rows.length) return [];
+      const head = table.head.split(' | ');
+      return [
+        {
+          lines: [formatLine(head), `|${'---|'.repeat(head.length)}`, ...rows.filter(Boolean).map(formatLine)],
+          missing,
+        },
+      ];
+    },
+  );
 }

@@ -16,6 +16,7 @@ import { get as httpGet } from 'node:http';
 import { get as httpsGet } from 'node:https';
 import { join, resolve as resolvePath } from 'node:path';
 import { freePorts, scratch, spawnServer } from '../../support/member.ts';
+import { waitForStableLeader } from '../../support/net/stable-leader.ts';
 import { sleep, until } from '../../support/wait.mjs';
 import type { Scenario, Step } from './corpus.ts';
 import { maskOutput, maskTables, normalizeStderr, protobufText, withoutLogs } from './masks.ts';
@@ -155,16 +156,25 @@ const isRefusedSubcommand = (step: Step, got: { exit?: unknown; stderr?: Buffer 
   got.exit === 1 &&
   /^(Error: unknown command|Unknown help topic) /.test(String(got.stderr));
 
-/** Under the name `tsetcd`, a count needs no `-w fields`. Such a step runs under the name `etcdctl`. */
-const isPlainCount = ({ run = [] }: Step): boolean =>
-  run.includes('--count-only') && !run.some((word) => word.endsWith('fields'));
-
 /**
- * Detects what `tsetcd` refuses before it sends anything: an extra word, a range without `--range`, or no endpoint. Such
- * a step runs again under the name `etcdctl`.
+ * Under the name `tsetcd`, a count needs no `-w fields`, more commands print tables, and a transaction may have comments.
+ * Such a step runs as `etcdctl`.
  */
-const isRefusedAsTsetcd = (stderr: Buffer): boolean =>
-  /^Error: (unexpected argument |nothing was deleted: .* add --range|etcdclient: no available)/m.test(String(stderr));
+const isAcceptedAsTsetcd = ({ run = [], stdin = '', exit }: Step): boolean =>
+  (run.includes('--count-only') && !run.some((word) => word.endsWith('fields'))) ||
+  (run.includes('table') && exit === 4) ||
+  (run.includes('txn') && /^\s*#/m.test(stdin));
+
+/** What `tsetcd` refuses before it sends anything. Such a step runs again under the name `etcdctl`. */
+const refusalsOfTsetcd = [
+  /^Error: unexpected argument /m,
+  /^Error: .* command accepts no arguments$/m,
+  /^Error: nothing was deleted: .* add --range/m,
+  /^Error: nothing was done: /m,
+  /^Error: --no-password and --new-user-password /m,
+  /^Error: etcdclient: no available/m,
+];
+const isRefusedAsTsetcd = (stderr: Buffer): boolean => refusalsOfTsetcd.some((refusal) => refusal.test(String(stderr)));
 
 interface Server {
   readonly name: string;
@@ -266,7 +276,7 @@ export class ScenarioRun {
     for (const s of started)
       if (this.#programs.inProcess !== undefined) s.end = await this.#programs.inProcess.start(this.#flags(s, []));
     await Promise.all(started.filter((s) => s.end === undefined).map((s) => this.#ready(s)));
-    if (count > 1) await sleep(300);
+    if (count > 1) await waitForStableLeader(group.map((s) => s.clientUrl));
   }
 
   #name(suffix: string, s: Server): void {
@@ -548,7 +558,7 @@ export class ScenarioRun {
     return command;
   }
 
-  async #runStep(step: Step, asEtcdctl = this.#programs.merged && isPlainCount(step)): Promise<void> {
+  async #runStep(step: Step, asEtcdctl = this.#programs.merged && isAcceptedAsTsetcd(step)): Promise<void> {
     const { inProcess, merged } = this.#programs;
     const mustRepeat = (stderr: Buffer): boolean => merged && !asEtcdctl && isRefusedAsTsetcd(stderr);
     if (inProcess !== undefined) {

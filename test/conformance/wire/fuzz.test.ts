@@ -11,6 +11,7 @@ import { defaultWireLimits } from '../../../src/wire/server/limits.ts';
 import { Http2Binding } from '../../../src/wire/server/http2.ts';
 import { GrpcServer } from '../../../src/wire/server/server-call.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
+import { readThreadCpuMs } from '../../support/resource-usage.ts';
 import { until } from '../../support/wait.mjs';
 import { clock, createHandlers, createHandlerLog } from './fixture.ts';
 import {
@@ -235,7 +236,7 @@ describe('HTTP/2 server under fuzzing', () => {
       const socket = new FakeSocket();
       if (r.float() < 0.1) socket.blocked = true;
       binding.accept(socket.duplex, undefined, { address: 'f', commonName: undefined, viaGateway: false }, false);
-      const started = performance.now();
+      const beforeMs = readThreadCpuMs();
       try {
         for (let at = 0; at < bytes.length && !socket.destroyed;) {
           const n = 1 + (r.u32() % (r.float() < 0.3 ? 40 : 5_000));
@@ -245,8 +246,8 @@ describe('HTTP/2 server under fuzzing', () => {
       } catch (error) {
         throw new Error(`seed ${seed0 + i}`, { cause: error });
       }
-      if (performance.now() - started > 2_000)
-        throw new Error(`seed ${seed0 + i} took ${performance.now() - started} ms`);
+      const cpuMs = readThreadCpuMs() - beforeMs;
+      if (cpuMs > 2_000) throw new Error(`seed ${seed0 + i} took ${cpuMs} ms of CPU time`);
       // The server's output must parse as frames, whatever the input was. Count the cases that end in GOAWAY.
       if (!socket.blocked && socket.take().some((f) => f.type === 7)) goaways++;
       calls += seen.calls.length;
@@ -341,7 +342,7 @@ async function asNodeSees(bytes: Buffer): Promise<Request[]> {
   });
   server.emit('connection', socket);
   socket.push(bytes);
-  await until(() => answered && Date.now() - quietSince > 1, 5_000);
+  await until(() => answered && Date.now() - quietSince > 1);
   await new Promise((resolve) => setImmediate(resolve));
   socket.destroy();
   server.close();

@@ -11,7 +11,7 @@ const data = join(import.meta.dirname, '../../data/backups');
 const temp = scratch();
 const at = (name: string): string => join(temp.dir, name);
 beforeAll(() => {
-  for (const archive of ['early', 'age', 'continuous', 'parts', 'compacted', 'difference', 'leaderless'])
+  for (const archive of ['early', 'age', 'continuous', 'parts', 'compacted', 'difference', 'leaderless', 'users'])
     execFileSync('tar', ['-xzf', join(data, `${archive}.tar.gz`), '-C', temp.dir]);
 });
 
@@ -102,4 +102,9 @@ it('a stored backup from a member without a leader is never fresh', async () => 
     code: 1,
     stdout: expect.stringContaining('without a leader') as string,
   });
+});
+
+it('a stored continuous backup names the users of its changes', async () => {
+  const { stdout } = await runCli(['history', 'app/a', `--from=${at('users')}`]);
+  expect(stdout).toMatch(/^3 .* root +2\n4 .* ann$/m);
 });

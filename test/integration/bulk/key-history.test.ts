@@ -1,5 +1,5 @@
 // Tests reading a key's history, back to the last compaction.
-import { expect, it, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { WatchResponse, type WatchRequest } from '../../../src/api/gen/etcdserverpb.ts';
 import { Client, rpc } from '../../../src/client/index.ts';
 import { type KeyHistoryOptions, readKeyHistory } from '../../../src/bulk/key-history.ts';
@@ -90,7 +90,7 @@ it("readKeyHistory stops at a live key's last write without a progress notificat
   const kv = { key, modRevision: 5 };
   script.answers.push({ header: { revision: 20 }, kvs: [kv] });
   const history = readKeyHistory(new Client(script.layer), key, { timeoutMs: 5000 });
-  await vi.waitFor(() => expect(script.last.sent.length).toBe(1));
+  await expect.poll(() => script.last.sent.length).toBe(1);
   script.last.answer(WatchResponse.decode(WatchResponse.encode({ created: true })));
   script.last.answer(WatchResponse.decode(WatchResponse.encode({ header: { revision: 20 }, events: [{ kv }] })));
   expect((await history).changes.length).toBe(1);

@@ -45,12 +45,13 @@ it('addLeases names no unwanted key in a request, since the member would read it
   expect([...unwanted].filter(isNamed).length).toBe(0);
 });
 
-it('a prune finds the leased keys among many, and lists the first', async () => {
+it('a prune finds the leased keys among many, and its dry run lists the first', async () => {
   await Promise.all(
     Array.from({ length: 1200 }, (_, i) => cli.member.client.put(`a/k${i}`, '', i % 3 === 0 ? { lease } : {})),
   );
-  const { stderr } = await cli.run('apply -f - --prune a/'.split(' '), { stdin });
+  const { stderr } = await cli.run('apply -f - --prune a/ --dry-run'.split(' '), { stdin });
   expect(stderr).toMatch(/^Warning: 400 keys .*lease.*\n( {2}a\/k\d+\n){20} {2}… and 380 more\n$/);
+  expect((await cli.run('apply -f - --prune a/'.split(' '), { stdin })).stderr).toMatch(/^Warning: 400 keys .*\n$/);
   expect(Object.keys(await cli.pairs('a/')).filter((key) => /^a\/k\d+$/.test(key))).toHaveLength(400);
 });
 

@@ -135,9 +135,14 @@ describe('a key that is named after its lease', () => {
     expect(await cli.pairs('a/')).toEqual({ 'a/z': '1' });
   });
 
-  it("gets a warning before the console's Delete", async () => {
+  it("is skipped by the console's Delete, unless it is the one key named", async () => {
     await hold('');
-    expect(await runBatch({ what: 'delete', ranges: [{ start: 'a/', end: 'a0' }] })).toContain('"deletesLock":1');
+    const prefix = { what: 'delete', ranges: [{ start: 'a/', end: 'a0' }], includeLeased: true } as const;
+    expect(await runBatch(prefix)).toContain('"lock":1');
+    expect(await cli.pairs('a/')).toEqual({ [keyIn('a/')]: '' });
+    const ranges = [{ start: keyIn('a/'), single: true }];
+    expect(await runBatch({ what: 'delete', ranges, one: true })).toContain('"deletesLock":1');
+    expect(await cli.pairs('a/')).toEqual({});
   });
 
   it('gets a warning before its lease is revoked', async () => {
@@ -191,11 +196,11 @@ describe.each<{ what: string; content: string; name?: string; stored?: Record<st
     text: /truncated/,
   },
   {
-    what: 'warns of leftover list items',
+    what: 'refuses leftover list items',
     name: 'a.yaml',
     content: 'hosts: [a]\n',
     stored: { 'hosts/0': 'x', 'hosts/1': 'y' },
-    text: /hosts\/1/,
+    text: /nothing was written: hosts\/1/,
   },
   {
     what: 'warns of base64 that is read as text',
@@ -218,6 +223,16 @@ describe.each<{ what: string; content: string; name?: string; stored?: Record<st
     expect(await route()).toMatch(text);
     expect(await cli.pairs('tsetcd-mirror/')).toEqual({});
   });
+});
+
+it("the console's Import checks for leftover list items before its first write, and only with Overwrite", async () => {
+  const revision = await cli.put({ 'hosts/0': 'x', 'hosts/1': 'y' });
+  const content = `${Array.from({ length: 300 }, (_, i) => `a${i}: 1\n`).join('')}hosts: [a]\n`;
+  const batch = { what: 'import', name: 'a.yaml', content, prefix: '', flatten: true } as const;
+  expect(await post('carryOut', { batch: { ...batch, overwrite: true }, revision })).toContain('nothing was written');
+  expect(await cli.pairs('')).toEqual({ 'hosts/0': 'x', 'hosts/1': 'y' });
+  await runBatch({ ...batch, overwrite: false });
+  expect(await cli.pairs('')).toMatchObject({ a0: '1', 'hosts/0': 'x', 'hosts/1': 'y' });
 });
 
 describe.each<{ line: string; batch: KeyBatchOperation }>([

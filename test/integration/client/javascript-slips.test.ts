@@ -275,11 +275,16 @@ it('no object has a proxy in its prototype chain', () => {
   expect(Object.keys(owners).filter((name) => hasProxy(owners[name]))).toEqual([]);
 });
 
+it('a number in place of the options is refused, whatever calls came before', async () => {
+  for (const revision of [0, 1, 2])
+    await expect(async () => client.getText('k', revision)).rejects.toThrow('cannot use argument 2, a number');
+});
+
 it('common idioms are accepted', async () => {
   const [keys, getText] = [['x', 'y', 'z'], client.getText.bind(client)];
   for (const name of keys) await client.put(name, name, keys.length > 5 && { ttl: 60 });
   expect(await Promise.all(keys.map(getText))).toEqual(keys);
-  expect(await Promise.all(Array.from(keys, getText))).toEqual(keys);
+  expect(await Promise.all(Array.from(keys, (key) => getText(key)))).toEqual(keys);
   await client
     .txn()
     .then(...keys.map(op.delete))

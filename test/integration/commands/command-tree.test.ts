@@ -170,41 +170,43 @@ describe('help', () => {
     expect(rows.match(/(?<=^ {2})\w+/gm).join(' ')).toBe(names);
   });
 
-  it('has usage, prose, flags with their defaults, and examples', async () => {
+  it('has the summary, the examples, the flags with their defaults, and then the description', async () => {
     const { stdout } = await runCli(['lock', '--help']);
-    expect(wordsOf(stdout)).toBe(
-      [
-        'Usage: tsetcd lock <name> [-- command [args...]] [flags]',
-        'Acquire a distributed lock',
-        'Acquires a lock, prints its key, and holds it until interrupted. If a command is given, runs it while holding the lock and exits with its status.',
-        "The command receives the lock's key in ETCD_LOCK_KEY and a fencing token, which increases with each holder, in ETCD_LOCK_REV.",
-        'The command is stopped before the lock can expire, and the exit status is then 75. It is killed if lock dies, or stays suspended until then. Otherwise lock kills nothing: it passes signals on, and waits. With --on-lost, --kill-after or --kill-mode, it also stops the processes that the command leaves behind, and kills a command that outlasts a signal by --kill-after.',
-        'With --try or --timeout, if the lock is not acquired in time, the command is not run and the exit status is 1, or that of --conflict-exit-code.',
-        'With --once-per, status 0 means that the command has succeeded in this period, here or elsewhere. The time is stored in the key NAME.last-run, and a run is due after 90 % of the period. With that flag or --conflict-exit-code, an outage or a denial before the command starts gives status 125.',
-        'Flags:',
-        '--conflict-exit-code <N> with --try or --timeout, exit with this status if the lock is held; with 0, print no error (default: 1)',
-        '--kill-after <duration> how long the command may take to stop before it is killed; at most a quarter of the TTL if the lock is lost (default: 3s)',
-        '--kill-mode <MODE> which processes get the stop signal: control-group (all) or mixed (the main one; the others are killed once it has exited) (default: "control-group")',
-        '--limit <N> admit this many holders at once, or fewer if an earlier caller has a smaller limit (default: 1)',
-        '--on-lost <ACTION> what to do if the lock is lost while the command runs: stop (the default) or warn',
-        '--once-per <TIME> skip the command, with status 0, if it has succeeded on any machine within this period, such as 1h',
-        '--stdin pass standard input to the command',
-        '--timeout <TIME> wait for the lock at most this long, including the time to connect, such as 30s',
-        '--try fail immediately if the lock is held',
-        '--ttl <seconds> session TTL, in seconds or as a duration such as 5m: the lock is released this long after its holder dies (default: 10)',
-        '-h, --help help for lock',
-        'Examples:',
-        '# one backup at a time tsetcd lock backup -- ./backup.sh --full',
-        '# skips the run if another one holds the lock tsetcd lock backup --try -- ./backup.sh',
-        '# once, however many machines try tsetcd lock jobs/nightly --once-per 20h -- ./backup.sh',
-        '# two machines at a time tsetcd lock reboot --limit 2 -- ./upgrade.sh',
-        '# until interrupted tsetcd lock backup',
-        'Use "tsetcd options" for a list of global command-line options (applies to all commands).',
-      ].join(' '),
-    );
+    expect(stdout.split('\n\n').slice(0, 5)).toEqual([
+      'Usage: tsetcd lock <name> [-- command [args...]] [flags]',
+      'Acquire a distributed lock',
+      expect.stringMatching(/^Examples:\n {2}# one backup at a time\n {2}tsetcd lock backup -- /),
+      expect.stringMatching(/^Flags:\n[^]*\(default: 3s\)\n[^]*\nGlobal flags: see "tsetcd options"\.$/),
+      expect.stringMatching(/^Acquires a lock, prints its key/),
+    ]);
     expect(Math.max(...stdout.split('\n').map((line) => line.length))).toBeLessThanOrEqual(100);
-    // Long flag names are aligned, with or without a short name.
-    expect(stdout).toMatch(/\n {6}--ttl .*\n[^]*\n {2}-h, --help /);
+    for (const flag of ['kill-after', 'once-per', 'timeout', 'ttl']) expect(stdout).toContain(`--${flag} <duration>`);
+  });
+
+  it("keeps the description first under etcd's names", async () => {
+    const { stdout } = await runCli(['lock', '--help'], { program: 'etcdctl' });
+    expect(stdout).toMatch(/Acquires a lock[^]*\nFlags:\n {6}--ttl <int> [^]*\n {2}-h, --help [^]*\nExamples:\n/);
+  });
+
+  it('leaves the shared output flags to `options`, so that `put` fits 40 lines', async () => {
+    const lines = (await runCli(['put', '--help'])).stdout.trimEnd().split('\n');
+    expect(lines.length).toBeLessThanOrEqual(40);
+    expect(lines.filter((line) => /--decode|--jsonpath/.test(line))).toEqual([
+      expect.stringContaining('see "tsetcd options"'),
+    ]);
+    expect((await runCli(['options'])).stdout).toMatch(/\nOutput flags.*\n\n +--decode <FORM> [^]*--jsonpath <EXPR> /);
+    expect((await runCli(['options'], { program: 'etcdctl' })).stdout).not.toContain('Output flags');
+  });
+
+  it('gives no duration a placeholder of its own', () => {
+    const listFlags = ({ flags = [], persistentFlags = [], commands = [] }: CommandSpec): FlagSpec[] => [
+      ...flags,
+      ...persistentFlags,
+      ...commands.flatMap(listFlags),
+    ];
+    const durations = listFlags(clientRootCommand).filter(({ type }) => type === 'duration' || type === 'seconds');
+    expect(durations.length).toBeGreaterThan(20);
+    expect(durations.filter(({ value }) => value !== undefined)).toEqual([]);
   });
 
   it("lists a group's commands, and the group's flags in each subcommand", async () => {
@@ -327,13 +329,13 @@ describe('loadRootOutline', () => {
 });
 
 describe('loadRootCommand', () => {
-  it('loads only the named command, unless it describes or runs the others', async () => {
+  it('loads only the named command, unless it describes the others', async () => {
     const needAll = [];
     for (const command of clientRootCommand.commands!) {
       const names = (await loadRootCommand(command.name)).commands!.map(({ name }) => name);
       if (names.join() !== command.name) needAll.push(command.name);
     }
-    expect(needAll).toEqual(['help', 'man', 'shell', '__complete']);
+    expect(needAll).toEqual(['help', 'man', '__complete']);
   });
 
   it.each(['mem', 'constructor', undefined])('loads all commands for %s, which names none', async (word) => {

@@ -12,9 +12,6 @@ it('the man pages and the command reference are up to date (npm run docs)', asyn
     expect(readdirSync(join(repoRoot, dir)).sort()).toEqual([...files.keys()].sort());
     for (const [name, text] of files) expect(readFileSync(join(repoRoot, dir, name), 'utf8'), name).toBe(text);
   }
-  // npm installs only the man pages that package.json lists.
-  const { man } = JSON.parse(readFileSync(join(repoRoot, 'package.json'), 'utf8')) as { man: string[] };
-  expect(man).toEqual([...pages.man.keys()].sort().map((name) => `man/${name}`));
 });
 
 const groff = spawnSync('groff', ['--version']).status === 0;

@@ -38,14 +38,6 @@ it.each(['--count=1', '--for=1s', '--times'])('`watch -i` refuses %s instead of 
   });
 });
 
-it('`watch` with three keys watches the first, as etcdctl does, and warns', async () => {
-  const revision = await cli.put({ a1: '1', a: '2' });
-  expect(await cli.run(['watch', 'a', 'b', 'c', `--rev=${revision - 1}`, '--count=1'])).toMatchObject({
-    stdout: 'PUT\na\n2\n',
-    stderr: expect.stringContaining('only "a"'),
-  });
-});
-
 it('`watch -w json` prints the empty response after a progress notification, as etcdctl does', async () => {
   const revision = await cli.put({ a: '3' });
   const job = openWorkspace().tsetcd('watch -i -w json');

@@ -2,12 +2,8 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { KV } from '../../../src/api/gen/methods.ts';
-import { writeAtomically } from '../../../src/bulk/atomic-writer.ts';
-import { planWrite } from '../../../src/bulk/planned-change.ts';
-import type { RpcCaller } from '../../../src/bulk/txn-splitter.ts';
 import { runCli, CliFixture } from '../../support/command-line.ts';
-import { exitsWith, withReason } from '../../support/error-reason.ts';
+import { exitsWith } from '../../support/error-reason.ts';
 import { freePorts, scratch } from '../../support/member.ts';
 
 let cli: CliFixture;
@@ -28,7 +24,7 @@ beforeAll(async () => {
   cli = await CliFixture.open();
 });
 beforeEach(async () => {
-  await cli.run(['del', '', '--prefix']);
+  await cli.run(['del', '', '--prefix', '--range']);
   revision = await cli.put(initial);
 });
 
@@ -49,8 +45,8 @@ describe('bulk changes', () => {
 
   it.each([
     "apply -f - --prune '*' --max-deletes 9",
-    "del '' --prefix",
-    "del '' --from-key --namespace app/",
+    "del '' --prefix --range",
+    "del '' --from-key --range --namespace app/",
     "rollback '*' --to 1",
   ])('`%s` prints a command that undoes it', async (line) => {
     const { code, stderr } = await runCli(words(`${line} --endpoints ${cli.member.endpoints[0]}`), input);
@@ -82,24 +78,6 @@ describe('bulk changes', () => {
   it('apply --atomic writes nothing if the changes do not fit into a transaction', async () => {
     expect(await cli.failure(words('apply -f - --atomic'), manyKeys(4097))).toEqual(exitsWith(1, 'tooLargeForAtomic'));
     expect(await cli.pairs('')).toEqual(initial);
-  });
-
-  it.each([
-    { count: 10, beforeTxn: 1 },
-    { count: 200, beforeTxn: 1 },
-    { count: 200, beforeTxn: 4 },
-  ])('an atomic write of $count keys fails if one is put before request $beforeTxn', async ({ count, beforeTxn }) => {
-    let sent = 0;
-    const caller: RpcCaller = {
-      commandTimeoutMs: 5000,
-      async call(method, request) {
-        if (method === KV.txn && ++sent === beforeTxn) await cli.put({ k9: 'theirs' });
-        return cli.member.client.call(method, request);
-      },
-    };
-    const changes = Array.from({ length: count }, (_, i) => planWrite(Buffer.from(`k${i}`), undefined, {}));
-    await expect(writeAtomically(caller, changes)).rejects.toThrow(withReason('keyChanged'));
-    expect(await cli.pairs('k')).toEqual({ k9: 'theirs' });
   });
 
   it.each([

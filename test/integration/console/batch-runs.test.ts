@@ -13,7 +13,8 @@ import type {
 import type { CallOptions } from '../../../src/wire/channel.ts';
 import { openConsole, type ConsoleTestClient } from './console-client.ts';
 
-const keys = 1_000;
+/** Too many for one revision. */
+const keys = 4_200;
 const ranges = [{ start: 'd/', end: 'd0' }];
 const deletion: KeyBatchOperation = { what: 'delete', ranges };
 

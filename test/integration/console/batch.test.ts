@@ -57,15 +57,13 @@ describe('a batch delete', () => {
   it('does not restore lock keys on undo', async () => {
     const { ID: lease } = await consoleClient.member.client.grantLease(600);
     const lockKey = `d/job/${lease.toString(16)}`;
-    for (const key of [lockKey, 'd/leased']) await consoleClient.member.client.put(key, '', { lease });
-    const ranges = [below('d/')];
-    const { revision } = await plan({ what: 'delete', ranges });
-    await carryOut({ what: 'delete', ranges }, revision);
-    expect(await carryOut({ what: 'delete', ranges }, revision, true)).toMatchObject({
-      done: 1,
-      lostKeys: [lockKey],
-    });
-    expect(await all()).toEqual({ 'd/leased': '' });
+    for (const key of [lockKey, 'd/leased']) await consoleClient.member.client.put(key, 'candidate', { lease });
+    const batch = { what: 'delete', ranges: [below('d/')], includeLeased: true } as const;
+    const { revision, notes } = await plan(batch);
+    expect(notes).toEqual({ deletesLock: 1, deletesLeased: 1 });
+    await carryOut(batch, revision);
+    expect(await carryOut(batch, revision, true)).toMatchObject({ done: 1, lostKeys: [lockKey] });
+    expect(await all()).toEqual({ 'd/leased': 'candidate' });
   });
 
   it('does not restore skipped keys or keys with an expired lease on undo', async () => {
@@ -73,7 +71,7 @@ describe('a batch delete', () => {
     const { ID: lease } = await client.grantLease(600);
     await client.put('d/leased', '', { lease });
     await put({ 'd/plain': '1', 'd/skipped': '2' });
-    const batch: KeyBatchOperation = { what: 'delete', ranges: [below('d/')] };
+    const batch: KeyBatchOperation = { what: 'delete', ranges: [below('d/')], includeLeased: true };
     const { revision } = await plan(batch);
     await put({ 'd/skipped': 'theirs' });
     await carryOut(batch, revision);
@@ -255,8 +253,8 @@ it('a user can delete, restore, copy and move only the keys that their role allo
     expect(await asAnn('plan', { what: 'delete', ranges: [{ start: 'theirs', single: true }] })).toMatchObject({
       reason: 'denied',
     });
-    // Deletions made before a permission error are reported, so that they can be undone.
-    for (let i = 0; i < 15; i++) await asAnn('save', { key: `own/${i}`, value: '', expected: 0 });
+    // In batches, deletions made before a permission error are reported, so that they can be undone.
+    for (let i = 0; i < 30; i++) await asAnn('save', { key: `own/${i}`, value: '', expected: 0 });
     const both: KeyBatchOperation = { what: 'delete', ranges: [own, seen] };
     const all = (await asAnn('plan', both))?.total ?? 0;
     const [told, refused] = await linesFor('carryOut', {

@@ -208,7 +208,7 @@ it.each([
   ['unhealthy', false],
   ['timeout', true],
 ] as const)('an operation that fails with %s is reported as having an unknown outcome: %s', async (name, isOpen) => {
-  const client = { call: () => Promise.reject(new RpcError(errors[name])) } as unknown as Client;
+  const client = { endpoints: [], call: () => Promise.reject(new RpcError(errors[name])) } as unknown as Client;
   const authorization = `Bearer ${consoleClient.served.invite({ ...consoleClient.access, client })}`;
   const { text } = await consoleClient.post('operate', { what: 'remove-member', member: 'abc' }, { authorization });
   expect(text).toContain(errors[name].message);

@@ -1,5 +1,6 @@
 // Tests that a batch operation interrupted by a closed tab can later be completed or undone.
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import type { TxnRequest } from '../../../src/api/gen/etcdserverpb.ts';
 import { Auth, KV } from '../../../src/api/gen/methods.ts';
 import { errors, RpcError } from '../../../src/api/status.ts';
 import { utf8Bytes, utf8Text } from '../../../src/base/bytes.ts';
@@ -22,10 +23,11 @@ import { createStoreIdentityProof } from '../../../src/console/cluster-identity.
 import { RealClock } from '../../../src/host/real-clock.ts';
 import { openConsole, type ConsoleTestClient } from './console-client.ts';
 
-const keys = 1_000;
+/** Too many for one revision. */
+const keys = 4_300;
 const ranges = [{ start: 'd/', end: 'd0' }];
-const deletion: KeyBatchOperation = { what: 'delete', ranges };
-const nameOf = (i: number): string => `d/${String(i).padStart(3, '0')}`;
+const deletion: KeyBatchOperation = { what: 'delete', ranges, includeLeased: true };
+const nameOf = (i: number): string => `d/${String(i).padStart(4, '0')}`;
 
 let consoleClient: ConsoleTestClient;
 beforeAll(async () => {
@@ -84,15 +86,15 @@ class Served {
   }
 
   /** Interrupts a batch delete midway, and returns the unfinished job that a new tab is shown. */
-  async deleteHalf(): Promise<KeyBatchJobSummary> {
+  async deleteSome(count = 300): Promise<KeyBatchJobSummary> {
     const revision = await this.plan(deletion);
-    await this.carryOut({ batch: deletion, revision, id: 'mine' }, 300);
+    await this.carryOut({ batch: deletion, revision, id: 'mine' }, count);
     const [change] = await this.interrupted();
     expect(change).toMatchObject({
       id: 'mine',
       batch: deletion,
       revision,
-      done: 300,
+      done: count,
       state: 'interrupted',
     });
     if (change === undefined) throw new Error('unreachable');
@@ -100,14 +102,16 @@ class Served {
   }
 }
 
+const isDeletion = ({ path }: { path: string }, request: unknown): boolean =>
+  path === KV.txn.path && (request as TxnRequest).success[0]?.requestDeleteRange !== undefined;
 const undoOf = ({ batch, revision }: KeyBatchJobSummary): ConsoleParams<'carryOut'> => ({
   batch,
   revision,
   back: true,
 });
-const fill = async (prefix = 'd/'): Promise<void> => {
+const fill = async (prefix = 'd/', client = consoleClient.member.client): Promise<void> => {
   for (let i = 0; i < keys; i += 100)
-    await consoleClient.member.client
+    await client
       .txn()
       .then(...Array.from({ length: 100 }, (_, k) => op.put(nameOf(i + k).replace('d/', prefix), 'x')))
       .commit();
@@ -119,7 +123,7 @@ describe('a batch delete interrupted by a closed tab', () => {
   it('can be completed, skipping keys written since', async () => {
     await fill();
     const served = new Served();
-    const change = await served.deleteHalf();
+    const change = await served.deleteSome();
     expect(await count()).toBe(keys - 300);
     await consoleClient.member.client.put(nameOf(5), 'new');
     await consoleClient.member.client.put(nameOf(900), 'newer');
@@ -141,7 +145,7 @@ describe('a batch delete interrupted by a closed tab', () => {
       const lease = (await client.grantLease(600)).ID;
       await client.put(nameOf(7), 'leased', { lease });
       const served = new Served();
-      const change = await served.deleteHalf();
+      const change = await served.deleteSome();
       await client.put(nameOf(5), 'new');
       await client.put(nameOf(900), 'newer');
       const { header } = await client.delete(nameOf(901));
@@ -152,14 +156,14 @@ describe('a batch delete interrupted by a closed tab', () => {
       expect((await client.getOne(nameOf(7)))?.lease).toBe(lease);
       expect(await count()).toBe(keys - 1);
       expect(await served.interrupted()).toEqual([]);
-      expect(served.runs.jobs.all).toMatchObject([{ state: 'undone', recordedBytes: 0 }]);
+      expect(served.runs.jobs.all).toMatchObject([{ state: 'partly-undone', recordedBytes: 0 }]);
     },
   );
 
   it('can still be undone when its undo was interrupted, too', async () => {
     await fill();
     const served = new Served();
-    const change = await served.deleteHalf();
+    const change = await served.deleteSome(keys - 100);
     await served.carryOut(undoOf(change), 100);
     expect(await served.interrupted()).toMatchObject([{ id: 'mine', state: 'undo-interrupted' }]);
     expect(await count()).toBeLessThan(keys);
@@ -171,7 +175,7 @@ describe('a batch delete interrupted by a closed tab', () => {
   it('is listed only for its user, until that user dismisses it', async () => {
     await fill();
     const served = new Served();
-    const change = await served.deleteHalf();
+    const change = await served.deleteSome();
     expect(await served.interrupted({ ...consoleClient.access, user: 'ann' })).toEqual([]);
     await handleForgetBatch(served.question<'forget'>(change, { ...consoleClient.access, user: 'ann' }));
     expect(await served.interrupted()).toHaveLength(1);
@@ -188,7 +192,7 @@ describe('a batch delete interrupted by a closed tab', () => {
       served.cluster = (
         await createStoreIdentityProof(consoleClient.access, all, '', new AbortController().signal)
       ).proof;
-      const change = await served.deleteHalf();
+      const change = await served.deleteSome();
       expect(await served.interrupted(other.access)).toEqual([]);
       const undo = handleApplyBatch(served.question<'carryOut'>(undoOf(change), other.access));
       await expect(undo).rejects.toThrow(ClusterMismatchError);
@@ -207,7 +211,7 @@ it('a batch delete whose tab closes during the last transaction is still listed 
   let transactions = 0;
   const call: Client['call'] = async (method, request, options) => {
     const answer = await client.call(method, request, options);
-    if (method.path === KV.txn.path && ++transactions === keys / 100) page.abort();
+    if (isDeletion(method, request) && ++transactions === keys / 100) page.abort();
     return answer;
   };
   const served = new Served({
@@ -242,7 +246,7 @@ it.each(['copy', 'move'] as const)(
     const batch: KeyBatchOperation = { what, from: 'a/', to: 'b/', one: false, overwrite: false };
     const revision = await served.plan(batch);
     const afterwards = async (): Promise<readonly number[]> => [await count('a/'), await count('b/')];
-    await served.carryOut({ batch, revision }, 300);
+    await served.carryOut({ batch, revision }, keys - 100);
     expect(await served.interrupted()).toMatchObject([{ batch, revision, state: 'interrupted' }]);
     await served.carryOut({ batch, revision, back: true }, 100);
     expect(await served.interrupted()).toMatchObject([{ batch, revision, state: 'undo-interrupted' }]);
@@ -280,7 +284,7 @@ it.each(['copy', 'move'] as const)(
 it('undoing an interrupted delete does not restore a key that another client deleted', async () => {
   await fill();
   const served = new Served();
-  const change = await served.deleteHalf();
+  const change = await served.deleteSome();
   // Another client deletes a key that the interrupted batch would have deleted in its next transaction.
   await consoleClient.member.client.delete(nameOf(305));
   expect(await served.carryOut(undoOf(change))).toMatchObject({ done: 300, lost: 0, end: true });
@@ -293,7 +297,7 @@ it('a batch delete interrupted by an outage can be undone after a compaction', a
   let transactions = 0;
   let isDown = false;
   const call: Client['call'] = (method, request, options) => {
-    if (method.path === KV.txn.path && ++transactions === 4) isDown = true;
+    if (isDeletion(method, request) && ++transactions === 4) isDown = true;
     return isDown ? Promise.reject(new RpcError(errors.noSpace)) : client.call(method, request, options);
   };
   const served = new Served({
@@ -311,7 +315,7 @@ it('a batch delete interrupted by an outage can be undone after a compaction', a
 it('an undo in a previously connected cluster does not block deletes in the current one', async () => {
   await fill();
   const served = new Served();
-  await served.carryOut(undoOf(await served.deleteHalf()));
+  await served.carryOut(undoOf(await served.deleteSome()));
   const other = await openConsole();
   try {
     await other.member.client.put(nameOf(1), 'x');
@@ -327,7 +331,7 @@ it('an interrupted batch is hidden once its user may no longer read the keys', a
   const guarded: ConsoleTestClient = await openConsole();
   try {
     const { client } = guarded.member;
-    for (let i = 0; i < 300; i++) await client.put(nameOf(i), 'x');
+    await fill('d/', client);
     const administer = (change: ConsoleParams<'administer'>): Promise<object> => guarded.params('administer', change);
     const permission = { type: 'readwrite', range: ranges[0] ?? { start: '' } } as const;
     await administer({ what: 'add-user', name: 'ann', password: 'pass', permission });

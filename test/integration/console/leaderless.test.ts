@@ -11,6 +11,7 @@ import { handleApplyBatch } from '../../../src/console/methods/batch.ts';
 import { handleListLeases, handleListLocks } from '../../../src/console/methods/leases.ts';
 import type { ConsoleRequest } from '../../../src/console/methods/request.ts';
 import { detectClusterProblem } from '../../../src/console/methods/cluster-health.ts';
+import { handleAdminOperation } from '../../../src/console/methods/operations.ts';
 import { resolveUserPermissions } from '../../../src/console/methods/permissions.ts';
 import { handleListUsers } from '../../../src/console/methods/users.ts';
 import { NetworkClusterAccess } from '../../../src/console/network-access.ts';
@@ -46,6 +47,17 @@ it.each(['users', 'leases', 'locks'] as const)('listing %s fails immediately whe
   await expect(
     { users: handleListUsers, leases: handleListLeases, locks: handleListLocks }[list](question),
   ).rejects.toThrow('no leader');
+});
+
+it('removing a member is refused with advice when there is no leader', async () => {
+  const client = { endpoints: ['a:1'], call: () => new Promise(() => undefined), status: async () => ({ leader: 0n }) };
+  const request = {
+    access: { client, member: () => client },
+    params: { what: 'remove-member', member: '1', force: true },
+  };
+  await expect(handleAdminOperation(request as never)).rejects.toThrow(
+    /^nothing was done: the cluster has no leader.*Start the members that are down/,
+  );
 });
 
 describe('a partitioned member', () => {

@@ -79,11 +79,11 @@ const stopAll = async (): Promise<void> => {
   for (const m of open.splice(0)) await m.stop();
 };
 
-/** Whether `url` serves gRPC. */
-const speaksGrpc = async (url: string): Promise<boolean> => {
+/** Whether `url` serves gRPC. If it does not, finding that out may take `timeoutMs`. */
+const speaksGrpc = async (url: string, timeoutMs = 30_000): Promise<boolean> => {
   const client = connect({ endpoints: [url] });
   try {
-    await client.get('k', { timeoutMs: 2000 });
+    await client.get('k', { timeoutMs });
     return true;
   } catch {
     return false;
@@ -123,7 +123,7 @@ describe('a member with separate gRPC, HTTP, metrics, peer and console ports', (
   it('serves only the intended protocols and paths on each port', async () => {
     const table = await Promise.all(
       [client, http, metrics, peer, console].map(async (url) => [
-        await speaksGrpc(url as string),
+        await speaksGrpc(url as string, url === client ? undefined : 2000),
         await speaksHttp2(url as string),
         ...(await Promise.all(
           ['/health', '/metrics', '/version', '/members', '/'].map((path) => statusOf(url + path)),

@@ -19,7 +19,7 @@ async function start(options: StartMemberOptions): Promise<EmbeddedMember> {
 }
 
 it("a new signing key revokes root's JWT, and a change of roles does not", async () => {
-  expect(page('docs/guides/users.md')).toContain('For others, replace the key pair');
+  expect(page('docs/guides/users.md')).toContain('replace the key pair');
   const startWithNewKey = (): Promise<EmbeddedMember> => {
     writeFileSync(join(dir, 'key'), randomBytes(32).toString('hex'));
     const flags = { 'bcrypt-cost': 4, 'auth-token': `jwt,sign-method=HS256,priv-key=${join(dir, 'key')},ttl=1h` };

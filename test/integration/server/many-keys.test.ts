@@ -113,7 +113,7 @@ const otherPaths = [
   /\.(Cluster|Auth)\/(Member(Add|Remove|Update|List|Promote)|Auth(Enable|Disable|Status|enticate))$/,
   /\.Auth\/(User(Add|Get|List|Delete|ChangePassword|GrantRole|RevokeRole)|Role(Add|Get|List|Delete|\w+Permission))$/,
   /\.(KV\/Put|Lease\/Lease(Grant|KeepAlive|Leases)|Maintenance\/(Alarm|Status|MoveLeader|Downgrade))$/,
-  /\.(Lock\/(Lock|Unlock)|Election\/(Campaign|Proclaim|Observe|Resign)|History\/Written|Usage\/Report)$/,
+  /\.(Lock\/(Lock|Unlock)|Election\/(Campaign|Proclaim|Observe|Resign)|History\/(Written|Raise)|Usage\/Report)$/,
 ];
 
 /** Sends an HTTP/2 request. Resolves once the response has ended well, or a watch has sent `bytesMin` bytes. */

@@ -21,7 +21,6 @@ describe('a leader that stops', () => {
 
   it('transfers leadership before it shuts down', async () => {
     await cluster.start();
-    await until('a leader', () => cluster.leader !== undefined);
     const { leader } = cluster;
     const name = [...cluster.servers].find(([, server]) => server === leader)?.[0] as string;
     const before = cluster.sent[MessageType.MsgTimeoutNow] ?? 0;
@@ -37,7 +36,6 @@ describe('a member that is far behind after downtime', () => {
 
   it('catches up from a snapshot and leaves no temporary snapshot file', async () => {
     await cluster.start(['--snapshot-count=5', '--snapshot-catchup-entries=2']);
-    await until('a leader', () => cluster.leader !== undefined);
     const [name] = [...cluster.servers].find(([, server]) => server !== cluster.leader) as [string, RunningServer];
     cluster.cut.add(name);
     const client = new Client({
@@ -237,7 +235,6 @@ it('a removed member reports member-removed once and attempts no leadership tran
   const fatal: Error[] = [];
   const cluster = new TestCluster(['a', 'b', 'c']);
   await cluster.start();
-  await until('a leader', () => cluster.leader !== undefined);
   const { member } = cluster.leader as RunningServer;
   const [name, other] = [...cluster.servers].find(([, server]) => server.member !== member) as [string, RunningServer];
   const removed = await new Promise((resolve) => member.removeMember(other.member.memberId, resolve));

@@ -24,6 +24,8 @@ const failingSeeds: Record<RowName, number> = {
   'others-ran': 19,
   'silent-peer': 3,
   'known-as-served': 2,
+  'former-directory': 34,
+  'disputed-directory': 35,
   'former-member': 13,
   'unconfirmed-service': 30,
   'foreign-leader': 28,

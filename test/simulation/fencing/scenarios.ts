@@ -22,6 +22,24 @@ async function loseAcknowledgement(s: FencingHarness): Promise<Three> {
   return [a, b, c];
 }
 
+/** All members are restored, and serve. After a power cut, `c` has its directory from before the restore. */
+async function returnToFormerDirectory(s: FencingHarness, prepare?: (all: Three) => Promise<void>): Promise<Three> {
+  const all = await s.bootstrap();
+  const [a, , c] = all;
+  const backup = await s.backUp(a);
+  await s.put(a, 'lost');
+  await prepare?.(all);
+  s.kill(...all);
+  const former = c.disk.image();
+  await s.restore(backup, ...all);
+  await s.serve(...all);
+  await s.put(a, 'new', 8);
+  s.wipe(c);
+  s.kill(...all);
+  c.disk.replaceWith(former);
+  return all;
+}
+
 /** Checks that no write is lost: member `c`, which lacks a write, must not be elected while `a` is down. */
 async function expectNoLoss(s: FencingHarness, [a, , c]: Three): Promise<void> {
   s.fenced.add(c);
@@ -447,5 +465,22 @@ export const fencingScenarios = {
     await s.advance(2000);
     await s.serve(...all);
     await s.expectKeys(all);
+  },
+
+  async 'restored: one returns with its former directory'(s) {
+    const [a, b, c] = await returnToFormerDirectory(s);
+    await s.serve(a, b);
+    await s.startFenced(c);
+    await s.stopped(c);
+    await s.expectKeys([a, b], 'old', 'new');
+  },
+  async 'restored: a former directory with a higher term starts first'(s) {
+    const [a, b, c] = await returnToFormerDirectory(s, (all) => s.raiseTerm(...all));
+    await s.startFenced(c);
+    await s.launch(a);
+    await s.advance(40_000);
+    await s.serve(b);
+    await s.stopped(c);
+    await s.expectKeys([a, b], 'old', 'new');
   },
 } satisfies Record<string, (s: FencingHarness) => Promise<void>>;

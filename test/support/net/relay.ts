@@ -8,6 +8,8 @@ export class Relay {
   target: string;
   /** The bytes that the server has sent, on all connections. */
   responseBytes = 0;
+  /** The number of connections that clients have opened. */
+  connections = 0;
   readonly #requests = new Link({ isExact: false });
   readonly #responses = new Link({ isExact: false });
   readonly #sockets = new Set<Socket>();
@@ -48,6 +50,11 @@ export class Relay {
     this.#responses.cut();
   }
 
+  /** Delivers requests, but holds their responses back. */
+  holdResponses(): void {
+    this.#responses.cut();
+  }
+
   /** Closes the open connections, and still accepts new ones. */
   closeConnections(): void {
     for (const socket of this.#sockets) socket.destroy();
@@ -72,6 +79,7 @@ export class Relay {
   }
 
   #serve(near: Socket): void {
+    this.connections++;
     if (this.#isDown) return void near.destroy();
     const far = connect({ host: '127.0.0.1', port: Number(this.target.split(':').at(-1)), noDelay: true });
     for (const socket of [near, far]) {

@@ -15,12 +15,15 @@ import { judgeCell, type Outcome, root, startCommand } from './table.ts';
 
 /** No lease may expire by itself, even if its renewal is due when the permission goes, and the machine is overloaded. */
 const ttlSeconds = 45;
+const watchOutlivesMs = 5000;
 /** The programs' users, and the role of each. They share a password file. */
 const roles = { app: 'app', backup: 'root' };
 const allKeys = { key: Buffer.of(0), rangeEnd: Buffer.of(0) };
 
 interface Change {
   readonly losses?: readonly Loss[];
+  /** Whether it makes members refuse a new watch, but not one that is open. */
+  readonly needsOpenWatches?: boolean;
   readonly inject: (target: SecureTarget) => unknown;
 }
 
@@ -54,7 +57,7 @@ const changes: Readonly<Record<string, Change>> = {
       writeFileSync(passwordFile(target), 'the second password');
     },
   },
-  'a permission that is away for 1 s': { inject: (target) => suspendPermissions(target, 1000) },
+  'a permission that is away for 1 s': { needsOpenWatches: true, inject: (target) => suspendPermissions(target, 1000) },
   'a permission that is away for 8 s': { losses: ['permission'], inject: (target) => suspendPermissions(target, 8000) },
   'another user deleted': { inject: ({ admin }) => admin.call(rpc.Auth.userDelete, { name: 'other' }) },
   'a renewed certificate': { inject: (target) => target.renewCertificates() },
@@ -88,13 +91,17 @@ export async function runChanges(tokens: TokenKind): Promise<(Outcome & { change
     void feed(target.admin, feeding.signal);
     const cells = Object.keys(changeRows).map((program) => ({ program, verify: undefined }));
     const outcomes = [];
-    for (const [change, { losses = [], inject }] of Object.entries(changes)) {
+    let watcherCount = 0;
+    for (const [change, { losses = [], needsOpenWatches, inject }] of Object.entries(changes)) {
       await Promise.all(cells.map(async (cell) => (cell.verify ??= await start(cell.program))));
-      await untilWatchesAreOpen(target);
+      watcherCount = await untilWatchesAreOpen(target, needsOpenWatches ? watcherCount : 0);
+      const startMs = performance.now();
       await inject(target);
+      // On a stalled machine, the permission was away for longer than a watch outlives it.
+      const allowed = needsOpenWatches && performance.now() - startMs > watchOutlivesMs ? ['permission'] : losses;
       await persist('a write', () => target.admin.put('other', ''));
       const judged = cells.map(async (cell) => {
-        const outcome = await judgeCell(changeRows[cell.program], losses, cell.verify);
+        const outcome = await judgeCell(changeRows[cell.program], allowed, cell.verify);
         if (outcome.verdict !== 'continued') cell.verify = undefined;
         return { change, program: cell.program, ...outcome };
       });
@@ -134,13 +141,20 @@ async function feed(admin: Client, signal: AbortSignal): Promise<void> {
   }
 }
 
-/** A waiter opens its watch just after it has written its key. A watch that is new during a change is rightly refused. */
-async function untilWatchesAreOpen(target: SecureTarget): Promise<void> {
-  await until('a steady number of watchers', async () => {
-    const before = await target.countWatchers();
-    await sleep(700);
-    return (await target.countWatchers()) === before;
-  });
+/**
+ * A waiter opens its watch just after it has written its key. A watch that is new during a change is rightly refused.
+ * Returns the number of watchers, which is at least `countMin`.
+ */
+function untilWatchesAreOpen(target: SecureTarget, countMin: number): Promise<number> {
+  return until(
+    `a steady number of at least ${countMin} watchers`,
+    async () => {
+      const before = await target.countWatchers();
+      await sleep(700);
+      return before >= countMin && (await target.countWatchers()) === before && before;
+    },
+    60_000,
+  );
 }
 
 async function createCell(target: SecureTarget, name: string, signal: AbortSignal): Promise<ChangeCell> {

@@ -9,6 +9,7 @@ import { buildEmbeddedConfig } from '../../../src/server/start/embedded.ts';
 import { TestClusterMember } from '../../../src/testing/cluster-member.ts';
 import { TestLeaseClock } from '../../../src/testing/lease-clock.ts';
 import { TestMemberChannel } from '../../../src/testing/member-channel.ts';
+import { waitForStableLeaderInProcess } from '../net/stable-leader.ts';
 import { until } from '../wait.mjs';
 import type { LoginOptions, Target, TargetOptions } from './target.ts';
 
@@ -53,6 +54,7 @@ export async function startMemoryTarget({ members: count, flags, commonName }: T
     await until('the members to serve', () => members.every(({ state }) => state === 'serving'));
   };
   await start();
+  await waitForStableLeaderInProcess(members.map(({ server }) => server!.member));
   return {
     endpoints: [],
     connect: (options) => connect(names, options, false),

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { type Client, connect, rpc } from '../../../src/client/index.ts';
 import { TestCA } from '../certificates.ts';
 import { freePorts, httpGet, MemberProcess, scratch } from '../member.ts';
+import { waitForStableLeader } from '../net/stable-leader.ts';
 import { atFileEnd } from '../teardown.ts';
 import { until } from '../wait.mjs';
 import { root } from './table.ts';
@@ -62,6 +63,7 @@ export class SecureTarget {
       );
     }
     await Promise.all(this.#members.map((member) => member.start()));
+    await waitForStableLeader(this.#members.map(({ endpoint }) => endpoint));
     this.admin = connect({ ...root, endpoints: this.#members.map(({ endpoint }) => endpoint) });
   }
 

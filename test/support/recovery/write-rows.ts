@@ -97,8 +97,9 @@ export const writeRows: Readonly<Record<string, WriteRow>> = {
   async Queue(cell) {
     const queue = new lib.Queue(cell.client, cell.name);
     for (const text of 'ab') await queue.enqueue(text);
-    await cell.mayReject(async () => assert.equal((await queue.dequeue()).text, 'a'));
+    assert.equal((await queue.dequeue()).text, 'a');
     await assertKeys(cell, 1);
+    await assertKeys({ ...cell, name: `__${cell.name}/take` }, 0);
   },
   async 'PriorityQueue and TakenItem'(cell) {
     const queue = new lib.PriorityQueue(cell.client, cell.name);

@@ -1,6 +1,6 @@
 // Runs seeded sequences of five recoveries on a primary and its standby. Each recovered cluster is backed up, and a mirror
-// runs throughout. Fencing tokens must increase across each rescue and restore, and the mirror must never remove the last
-// copy of an acknowledged write. TSETCD_SEED selects the first sequence.
+// runs throughout. Fencing tokens must increase across each recovery and fail-over, and the mirror must never remove the
+// last copy of an acknowledged write. TSETCD_SEED selects the first sequence.
 // @module-tag long
 import { expect, it, onTestFinished } from 'vitest';
 import { withLock } from '../../../src/client/index.ts';
@@ -59,9 +59,9 @@ class Sequence {
     },
     'fail-over or fail-back': async () => {
       const { stderr } = await tsetcd('make-mirror', '--promote', this.#standby.member.url);
-      expect(stderr).toMatch(/up to source revision [1-9][^]*fencing tokens/);
+      expect(stderr).toMatch(/up to source revision [1-9]/);
       await tsetcd('make-mirror', '--demote', this.#primary.member.url);
-      [this.#primary, this.#standby, this.#token] = [this.#standby, this.#primary, 0];
+      [this.#primary, this.#standby] = [this.#standby, this.#primary];
       // A backup from before the fail-over has the former mirror's records.
       this.#backups.delete(this.#primary);
       await this.#startMirror();

@@ -172,9 +172,8 @@ describe("doctor's endpoint checks", { timeout: 120_000 }, () => {
     const other = await listen(createHttpServer((_request, response) => response.end('<html>')));
     const found = await report([`127.0.0.1:${port}`, silent, other, ...(await fake({}))]);
     expect([found.code, idsOf(found)]).toEqual([1, ['not-etcd', 'refused', 'silent']]);
-    const began = performance.now();
-    expect((await report([silent])).code).toBe(2);
-    expect(performance.now() - began).toBeLessThan(15_000);
+    // The probes have their own short timeout.
+    expect((await report([silent], '--command-timeout=1h')).code).toBe(2);
   });
 
   it('diagnose wrong server and client TLS certificates', async () => {

@@ -126,7 +126,7 @@ describe('tsetcd CLI', { timeout: 60_000 }, () => {
         );
         mirror.kill('SIGKILL');
         expect(keys).toBe(key);
-        await run(launcher, [program, 'del', '', '--prefix', `--endpoints=${other.endpoint}`], {
+        await run(launcher, [program, 'del', '', '--prefix', '--range', `--endpoints=${other.endpoint}`], {
           env: { ETCDCTL_ENDPOINTS: undefined },
         });
       }

@@ -148,7 +148,7 @@ describe('tsetcd-only commands', { timeout: 120_000 }, () => {
     expect((await tsetcd(['diff', 'l/', `--rev=${revision}`])).stdout).toBe('- only\n    - 1\n');
     expect((await tsetcd(['diff', 'l/', `--other-endpoints=${member.endpoint}`])).code).toBe(0);
     expect((await tsetcd(['diff', 'l/'])).code).toBe(128);
-    expect((await tsetcd(['diff', 'l/', 'r/', '-w', 'table'])).code).toBe(4);
+    expect((await tsetcd(['diff', 'l/', 'r/', '-w', 'fields'])).code).toBe(4);
   });
 
   it('history shows every change that is not compacted', async () => {
@@ -220,7 +220,6 @@ describe('tsetcd-only commands', { timeout: 120_000 }, () => {
       const some = await ok(['get', 'big/', '--prefix', '-w', format, '--limit=300', ...sorted]);
       expect(await ok(['get', 'big/', '--prefix', '-w', format, '--limit=300']), format).toBe(some);
     }
-    expect((await tsetcd(['get', 'big/', '--prefix', '-w', 'table'])).code).toBe(4);
     expect((await ok(['tree', 'big/'])).split('\n')[0]).toBe('big/ (1000)');
   });
 

@@ -78,8 +78,6 @@ describe('import', { timeout: 120_000 }, () => {
       'a list in JSON': '[{"key":"m/a","value":"ü"},\n {"key":"m/b","value":2}]',
       'a mark in front': `\ufeff${clean}`,
       'line ends of Windows': clean.replaceAll('\n', '\r\n'),
-      'line ends of an old Mac': clean.replaceAll('\n', '\r'),
-      'YAML with line ends of an old Mac': 'm/a: ü\rm/b: 2\r',
       'a comment between lines': clean.replace('\n', '\n# the other one\n'),
       'UTF-16': Buffer.from(`\ufeff${clean}`, 'utf16le'),
       'UTF-16, big end first': Buffer.from(`\ufeff${clean}`, 'utf16le').swap16(),

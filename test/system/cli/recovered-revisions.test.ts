@@ -81,9 +81,12 @@ describe.runIf(etcdctl !== undefined)('revisions continue', { timeout: 180_000 }
     onTestFinished(cluster.remove);
     const [a, b, c] = cluster.members as [MemberProcess, MemberProcess, MemberProcess];
     const backups = scratch().dir;
-    const watched = watchWithGo(cluster);
     await cluster.moveLeader(b);
     await cluster.client(a).put('key', 'kept');
+    // etcdctl exits if its watch reaches a member that knows no leader.
+    await Promise.all([b, c].map((member) => cluster.client(member).get('key')));
+    const watched = watchWithGo(cluster);
+    await until('the watcher to see the first write', () => watched().includes('kept'), 30_000);
     await tsetcd(`--endpoints=${a.url}`, 'backup', 'run', `--to=${backups}`);
     await a.stop();
     for (let i = 0; i < 10; i++) await cluster.client(b).put('key', `lost${i}`);

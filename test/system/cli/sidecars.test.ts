@@ -123,16 +123,16 @@ describe('render', () => {
     ['was killed', ['--reload=sleep 200; true', '--timeout=50ms']],
     ['--min-keys is 2', ['--min-keys=2']],
     ['cannot decode the value of "a/x"', ['--decode=json']],
-    ['there is no field .typo', ['--template-file=bad']],
-  ])('keeps the old file after the error: %s', async (message, flags) => {
+    ['there is no field .typo', [], '{{.typo}}'],
+  ])('keeps the old file after the error: %s', async (message, flags, template = undefined) => {
     await client.put('a/x', '{');
     work.write('out', 'old');
-    work.write('bad', '{{.typo}}');
+    if (template !== undefined) work.write('tmpl', template);
     const job = work.tsetcd(render, ...flags);
     expect(await job.exit).toBe(1);
     expect(job.output()).toContain(message);
     expect(work.read('out')).toBe('old');
-    expect(readdirSync(work.dir).sort()).toEqual(['bad', 'out', 'tmpl']);
+    expect(readdirSync(work.dir).sort()).toEqual(['out', 'tmpl']);
   });
 
   it('retries a failed reload, and reloads once for a transaction', async () => {

@@ -216,9 +216,9 @@ describe.skipIf(browserPath === undefined).each(kinds)('console key actions agai
     await press('Rename');
     await dialog.getByText('10,000 keys will be renamed').waitFor();
     await stopSoon('Rename');
-    await dialog.getByText('Not finished. Renamed so far').waitFor();
+    await dialog.getByText('The rename was interrupted').waitFor();
     await stopSoon('Resume');
-    await dialog.getByText('Not finished. Renamed so far').waitFor();
+    await dialog.getByText('The rename was interrupted').waitFor();
     const { count } = await at.client.get('to/', { prefix: true, countOnly: true });
     expect(count).toBeGreaterThan(0);
     await press('Undo');

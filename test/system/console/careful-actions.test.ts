@@ -146,7 +146,7 @@ describe.skipIf(browserPath === undefined)('the console', () => {
     const skewed = await ScriptedMember.start();
     onTestFinished(() => skewed.close());
     const second = Date.UTC(2021, 0, 1) / 1000;
-    skewed.pages[`/revision?at=${second}`] = () =>
+    skewed.pages[`/revision?at=${second + 1}`] = () =>
       JSON.stringify({ revision: 1, since: '2020-01-01T00:00:00Z', now: new Date(Date.now() + 600_000) });
     const proxy = new FaultProxy();
     // Only the requests for revision times go to the member with the wrong clock.

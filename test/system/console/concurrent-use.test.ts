@@ -163,7 +163,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     await dialog.getByRole('button', { name: 'Delete' }).click();
     await dialog.getByRole('alert').waitFor();
     expect(await at.client.getText('lost/key')).toBeUndefined();
-    await dialog.getByRole('button', { name: 'Cancel' }).click();
+    await dialog.getByRole('button', { name: 'Close' }).last().click();
     await page.getByText('Keys may be gone').waitFor();
     await press(page, 'Undo');
     await page.getByText('1 key brought back').waitFor();
@@ -184,7 +184,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
     await page.route('**/api/carryOut', (route) => route.abort(), { times: 1 });
     await remove();
     await dialog.getByRole('alert').waitFor();
-    await dialog.getByRole('button', { name: 'Cancel' }).click();
+    await dialog.getByRole('button', { name: 'Close' }).last().click();
     await press(page, 'Undo');
     await page.getByText('0 keys brought back').waitFor();
     await remove();

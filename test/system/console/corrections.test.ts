@@ -119,16 +119,16 @@ describe.skipIf(browserPath === undefined)('the console', () => {
   });
 
   it('finds and revokes leases by the IDs that the commands print', async () => {
-    for (const ID of [0xabcn, -5n]) await at.client.call(rpc.Lease.leaseGrant, { ID, TTL: 600 });
+    for (const ID of [0xabcn, -5n, -6n]) await at.client.call(rpc.Lease.leaseGrant, { ID, TTL: 600 });
     const page = await open('leases');
-    for (const id of ['0000000000000abc', '-5']) {
+    for (const id of ['0000000000000abc', '-5', 'fffffffffffffffa']) {
       await page.getByRole('searchbox').last().fill(id);
       await page.getByRole('button', { name: 'Actions' }).click();
       await page.getByRole('menuitem', { name: 'Revoke' }).click();
       await page.getByRole('dialog').getByRole('button', { name: 'Revoke' }).click();
       await page.getByRole('dialog').waitFor({ state: 'detached' });
     }
-    for (const id of [0xabcn, -5n]) expect((await at.client.leaseTimeToLive(id)).TTL).toBe(-1);
+    for (const id of [0xabcn, -5n, -6n]) expect((await at.client.leaseTimeToLive(id)).TTL).toBe(-1);
   });
 
   it('shows flags with which a new member starts', async () => {

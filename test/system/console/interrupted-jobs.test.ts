@@ -259,7 +259,7 @@ describe.skipIf(browserPath === undefined).each(kinds)(
           .getByText('is now connected to a different cluster: nothing was changed')
           .waitFor();
         expect(await count(there)).toBe(all);
-        await page.getByRole('dialog').getByRole('button', { name: 'Cancel' }).click();
+        await page.getByRole('dialog').getByRole('button', { name: 'Close' }).last().click();
         await page.getByRole('alert').filter({ hasText: 'another cluster' }).waitFor();
       } finally {
         await ui.stop();

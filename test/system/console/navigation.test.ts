@@ -132,7 +132,7 @@ describe.skipIf(browserPath === undefined).each(kinds)('console navigation again
     await dialogOf(page).getByRole('button', { name: 'Delete' }).click();
     await dialogOf(page).getByRole('alert').waitFor();
     await page.goBack();
-    await dialogOf(page).getByRole('button', { name: 'Cancel' }).click({ timeout: 10_000 });
+    await dialogOf(page).getByRole('button', { name: 'Close', exact: true }).last().click({ timeout: 10_000 });
     await page.getByRole('button', { name: 'Undo' }).click();
     await page.getByText('1 key brought back').waitFor();
     await at.expectNoProblems(opened);

@@ -40,10 +40,11 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
       .locator('.cards')
       .getByText(kind === 'etcd' ? /^expires in/ : /^since .* expires in/)
       .waitFor();
-    await go('keys');
-    await choose('job/', 'Delete');
+    await go(`keys/${key}`);
+    await button('Delete').click();
     await dialog.getByText('which Undo does not restore').waitFor();
     await confirm('Delete');
+    await page.getByRole('heading', { name: 'All keys' }).waitFor();
     await go(`keys/${key}`);
     await button('Show its history').click();
     await page.getByText('This key cannot be restored').waitFor();

@@ -104,7 +104,7 @@ describe.skipIf(browserPath === undefined)('the console', () => {
   });
 
   it.each([
-    ['star*', ['star/a', 'stars', 'x/star*']],
+    ['star*', ['mustard', 'star/a', 'stars', 'x/star*']],
     ['st*/a', ['star/a']],
   ])('reads the star in a search for %s as a wildcard', async (text, keys) => {
     for (const key of ['star/a', 'stars', 'x/star*', 'mustard']) await at.client.put(key, '');

@@ -20,7 +20,7 @@ export const readPage = (page: Page): Promise<string> =>
     "decodeURIComponent(location.href) + [...document.body.children].filter((e) => !e.matches('script')).map((e) => e.textContent)",
   );
 
-export function useTenants(kind: 'tsetcd' | 'etcd') {
+export function useTenants(kind: 'tsetcd' | 'etcd', args: readonly string[] = []) {
   let browser: Browser;
   let member: MemberProcess & { remove(): Promise<void> };
   let root: Client;
@@ -40,7 +40,10 @@ export function useTenants(kind: 'tsetcd' | 'etcd') {
   };
   const connectAs = (username: string): Client => connect({ endpoints: [member.endpoint], username, password });
   beforeAll(async () => {
-    [browser, member] = await Promise.all([openBrowser(), startSingleMember({ kind, args: ['--bcrypt-cost=4'] })]);
+    [browser, member] = await Promise.all([
+      openBrowser(),
+      startSingleMember({ kind, args: ['--bcrypt-cost=4', ...args] }),
+    ]);
     root = connect({ endpoints: [member.endpoint] });
     await addUser('root', 'root');
     await root.call(rpc.Auth.authEnable, {});
@@ -60,6 +63,9 @@ export function useTenants(kind: 'tsetcd' | 'etcd') {
     },
     get endpoint() {
       return member.endpoint;
+    },
+    get url() {
+      return ui.url;
     },
     get root() {
       return root;

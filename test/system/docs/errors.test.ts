@@ -32,7 +32,8 @@ it('the error reference lists exactly the findings of doctor', () => {
 });
 
 it("the error reference lists exactly the reasons of the scripting guide's chores", () => {
-  const commands = 'cli/run kv/put kv/get kv/del kv/txn kv/wait data/apply concurrency/lock cluster/endpoint-health';
+  const commands =
+    'cli/run kv/put kv/get kv/del kv/txn kv/wait data/apply data/rollback-plan concurrency/lock cluster/endpoint-health';
   const found = findReasons(
     commands.split(' ').map((name) => `src/commands/${name}.ts`),
     (file) => /^src\/(commands|bulk|base)\//.test(file),

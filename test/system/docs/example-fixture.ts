@@ -28,7 +28,7 @@ const files = {
   shop: keepsRunning,
   server: keepsRunning,
   ...Object.fromEntries(
-    ['backup.sh', 'upgrade.sh', 'next-step', 'bin/nginx', 'bin/pg_isready', 'bin/xdg-open'].map((f) => [f, succeeds]),
+    ['backup.sh', 'next-step', 'bin/nginx', 'bin/pg_isready', 'bin/xdg-open'].map((f) => [f, succeeds]),
   ),
 };
 const keys = {

@@ -15,6 +15,7 @@ import {
   run,
   scratch,
 } from '../../support/member.ts';
+import { waitForStableLeader } from '../../support/net/stable-leader.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
 const kill = (...members: MemberProcess[]) => Promise.all(members.map((m) => m.stop('SIGKILL')));
@@ -61,6 +62,7 @@ async function startCluster(kinds: readonly ServerKind[]) {
   const serve = async (): Promise<void> => {
     for (const m of all) start(m);
     for (const m of all) await m.ready();
+    await waitForStableLeader(all.map((m) => m.endpoint));
   };
   const snapshot = join(temp.dir, 'snapshot.db');
   const restore = async (m: MemberProcess, ...more: string[]): Promise<void> => {
@@ -113,6 +115,7 @@ for (const kinds of [
         start(m);
       }
       for (const m of all) await m.ready();
+      await waitForStableLeader(all.map((m) => m.endpoint));
       expect(await Promise.all(all.map(keys))).toEqual([['old'], ['old'], ['old']]);
 
       // Replace the third member.

@@ -1,11 +1,13 @@
-// Tests the Debian package's postinst script in a temporary root directory, with stubs that record calls to system
-// commands.
-import { spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+// Tests the Debian package's own files, and its postinst script in a temporary root directory, with stubs that record
+// calls to system commands.
+import { execFileSync, spawnSync } from 'node:child_process';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
-import { maintainerScripts } from '../../../scripts/package/debian.mjs';
+import { gunzipSync } from 'node:zlib';
+import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { debianPackage, maintainerScripts } from '../../../scripts/package/debian.mjs';
+import { repoRoot, run, scratch } from '../../support/member.ts';
 
 const { postinst } = maintainerScripts;
 
@@ -45,4 +47,50 @@ it.each<[string, string, Record<string, string>]>([
   const { stdout, stderr } = install(files, formerVersion);
   expect(stdout.split('\n')).toEqual(expect.arrayContaining(['enable tsetcd.service', `${action} tsetcd.service`]));
   expect(stderr).toBe('');
+});
+
+const lacks = (program: string): boolean =>
+  process.env['TSETCD_REQUIRE_REFERENCE'] !== '1' && spawnSync(program, ['--version']).status !== 0;
+
+describe.skipIf(lacks('dpkg-deb'))('a package with a script in place of the executable', () => {
+  const { dir } = scratch();
+  const read = (path: string): string => readFileSync(join(repoRoot, path), 'utf8');
+  const readInstalled = (path: string): Buffer => readFileSync(join(dir, 'root/usr/share', path));
+  // Node's licence file has a copy of the Apache License with this indentation.
+  const licences = read('LICENSE').replaceAll(/^(?=.)/gm, ' '.repeat(8)) + read('dist/LICENSES.txt');
+  const files = [
+    { path: 'bin/tsetcd', content: '#!/bin/sh\n', mode: 0o755 },
+    { path: 'share/man/man1/tsetcd.1', content: read('man/tsetcd.1') },
+    { path: 'share/man/man1/etcdctl.1', link: 'tsetcd.1' },
+  ];
+  const build = () =>
+    debianPackage({ version: '1.2.3', arch: 'x64', files, configuration: '', licences, seconds: 1_700_000_000 });
+  const file = join(dir, 'tsetcd.deb');
+
+  beforeAll(() => {
+    writeFileSync(file, build().content);
+    execFileSync('dpkg-deb', ['--extract', file, join(dir, 'root')]);
+  });
+
+  it.skipIf(lacks('lintian'))('has no lintian error', { timeout: 120_000 }, async () => {
+    const { code, stdout } = await run('lintian', ['--fail-on=error', file]);
+    expect(code, stdout).toBe(0);
+  });
+
+  it("is reproducible, and has the source's date in its changelog", () => {
+    expect(build().content.equals(readFileSync(file))).toBe(true);
+    expect(gunzipSync(readInstalled('doc/tsetcd/changelog.gz')).toString()).toMatch(
+      /^tsetcd \(1\.2\.3\) .*> {2}Tue, 14 Nov 2023 22:13:20 \+0000\n$/s,
+    );
+  });
+
+  it('keeps every package and copyright notice in its copyright file', () => {
+    const listNotices = (text: string) => text.match(/^(\S+ \d+\.\d+\.\d+, .*|.*Copyright (\(c\) )?\d.*)$/gim)!;
+    expect(listNotices(licences).length).toBeGreaterThan(50);
+    expect(listNotices(readInstalled('doc/tsetcd/copyright').toString())).toEqual(listNotices(licences));
+  });
+
+  it('installs the man page of tsetcd under the name etcdctl too', () => {
+    expect(gunzipSync(readInstalled('man/man1/etcdctl.1.gz')).toString()).toBe(read('man/tsetcd.1'));
+  });
 });

@@ -76,7 +76,8 @@ const cases: [line: string, input: string | Buffer | symbol, status: number, mes
 it.runIf(process.platform === 'linux').each(cases.map((row, i) => [row[0].slice(0, 50), i, ...row] as const))(
   '%s refuses input %i, which is past a limit',
   async (_title, _index, line, input, status, message) => {
-    writeFileSync(`${dir}/in`, typeof input === 'symbol' ? '' : input);
+    // A sparse file consists of NUL characters. In its first line, they would suggest another encoding.
+    writeFileSync(`${dir}/in`, typeof input === 'symbol' ? 'A=1\n' : input);
     if (input === huge) truncateSync(`${dir}/in`, 5e9);
     if (line.includes('--decode')) {
       const client = connect({ endpoints: endpoint, transport: 'builtin' });

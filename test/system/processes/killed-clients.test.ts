@@ -112,7 +112,7 @@ describe.each(Object.entries(ways))('a client connected through %s', (way, ask) 
       const waiting = (): Promise<number> => client.get(`${name}/`, { prefix: true }).then(({ kvs }) => kvs.length);
       await until('the client to wait', async () => (await waiting()) === 2);
       kill();
-      await until('the client to be gone', async () => (await waiting()) === 1, 5_000);
+      await until('the client to be gone', async () => (await waiting()) === 1);
       expect(await client.getText(`${name}/0`)).toBe('first');
     },
   );

@@ -1,25 +1,17 @@
 // Tests that nginx, Traefik and CoreDNS track the registrations of two Python servers, under continuous requests
 // through nginx.
-import { spawnSync } from 'node:child_process';
 import { Resolver } from 'node:dns/promises';
-import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { atTestEnd } from '../../support/teardown.ts';
 import { ProcessCluster } from '../../support/cluster.ts';
-import { freePorts, httpGet, run, repoRoot } from '../../support/member.ts';
+import { freePorts, httpGet, repoRoot } from '../../support/member.ts';
 import { isInstalled } from '../../support/net/system-proxies.ts';
+import { canInstallReaders, installReaders } from '../../support/sidecar/readers.ts';
 import { Workspace } from '../../support/sidecar/workspace.ts';
 import { sleep, until } from '../../support/wait.mjs';
 
-const tools = join(repoRoot, '.cache/service-discovery');
-const canRun = isInstalled('nginx') && spawnSync('micromamba', ['--version']).status === 0;
-
-async function installReaders(): Promise<void> {
-  if (['traefik', 'coredns'].every((name) => existsSync(join(tools, 'bin', name)))) return;
-  const args = ['create', '-qy', '-p', tools, '-c', 'conda-forge', 'traefik=3.7.1', 'coredns=1.8.4'];
-  expect(await run('micromamba', args)).toMatchObject({ code: 0 });
-}
+const canRun = isInstalled('nginx') && canInstallReaders;
 
 /** This configuration disables nginx's failover, so any request routed to a stopped server fails visibly. */
 const nginxConfig = (port: number): string => `daemon off;
@@ -42,7 +34,7 @@ it.skipIf(!canRun)(
   'no request to discovered services fails during a drain, a leader kill or a cluster outage',
   { timeout: 300_000 },
   async () => {
-    await installReaders();
+    const { traefik, coredns } = await installReaders();
     const cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'] });
     const endpoints = cluster.members.map(({ endpoint }) => endpoint).join();
     const work = new Workspace(endpoints);
@@ -70,7 +62,7 @@ it.skipIf(!canRun)(
     await client.put('traefik/http/routers/web/rule', 'Path(`/`)');
     await client.put('traefik/http/routers/web/service', 'web@etcd');
     work.start(
-      join(tools, 'bin/traefik'),
+      traefik,
       `--providers.etcd.endpoints=${endpoints}`,
       `--entrypoints.web.address=127.0.0.1:${traefikPort}`,
       '--providers.providersthrottleduration=100ms',
@@ -78,7 +70,7 @@ it.skipIf(!canRun)(
     );
     const urls = cluster.members.map(({ url }) => url).join(' ');
     work.write('Corefile', `example.test:${dnsPort} {\nbind 127.0.0.1\netcd {\nendpoint ${urls}\n}\n}\n`);
-    work.start(join(tools, 'bin/coredns'));
+    work.start(coredns);
     const resolver = new Resolver({ timeout: 1000, tries: 1 });
     resolver.setServers([`127.0.0.1:${dnsPort}`]);
 

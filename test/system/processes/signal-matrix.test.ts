@@ -1,6 +1,7 @@
 // Crosses the ways of starting `lock -- COMMAND` with the events that can reach it. Where the lock is not at risk, the
 // command must fare as under flock, which runs the same rows. Elsewhere, it must not run without its lock.
-// TSETCD_FULL=1 runs every row, instead of some for each start and event.
+// TSETCD_FULL=1 runs every row, instead of some for each start and event. TSETCD_HOSTILE_SHELL=1 gives `lock` shell
+// settings that its own scripts must ignore; scripts/test/shells.mjs sets it, with bash as /bin/sh.
 // @module-tag long
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -16,7 +17,7 @@ import { until } from '../../support/wait.mjs';
 
 /** Notes each signal that it was not told to ignore, and exits once the file `go` exists. It is not Node, which resets them. */
 const jobScript = `sub note { open my $file, '>>', $_[0]; print $file $_[1] }
-for my $name (qw(TERM INT HUP USR1)) { $SIG{$name} = sub { note 'signals', "$name " } unless $SIG{$name} eq 'IGNORE' }
+for my $name (qw(TERM INT QUIT HUP USR1)) { $SIG{$name} = sub { note 'signals', "$name " } unless $SIG{$name} eq 'IGNORE' }
 note 'tty', '' if open my $tty, '>', '/dev/tty';
 note 'pid', $$;
 select undef, undef, undef, 0.05 until -e 'go' or time - $^T > 120;
@@ -32,13 +33,21 @@ const starts = {
   'nohup in the foreground': 'nohup W J',
   'under timeout': 'timeout 200 W J',
   'around timeout': 'W timeout 200 J',
-  'with a step in its own group': `W perl -e '$SIG{TERM} = sub {}; $SIG{USR1} = sub { kill USR1 => $step }; $step = fork or setpgrp, exec @ARGV; wait' J`,
+  'with a step in its own group': `W perl -e '$SIG{TERM} = $SIG{QUIT} = sub {}; $SIG{USR1} = sub { kill USR1 => $step }; $step = fork or setpgrp, exec @ARGV; wait' J`,
 };
 type Start = keyof typeof starts;
 const hasStep = (start: Start): boolean => start === 'with a step in its own group';
 const hasTerminal = (start: Start): boolean => start !== 'script' && !hasStep(start);
 
 const dir = scratch().dir;
+const stubbed = ['sleep', 'cat', 'kill', 'read', 'wait', 'ulimit'];
+const hostileSettings = [
+  'TMOUT=0.05',
+  'SHELLOPTS=errexit:nounset:noglob:pipefail',
+  ...stubbed.map((name) => `BASH_FUNC_${name}%%=() { return 0; }`),
+  `PATH=${join(dir, 'stubs')}:${process.env['PATH']}`,
+];
+const lockProgram = process.env['TSETCD_HOSTILE_SHELL'] === '1' ? ['env', ...hostileSettings, ...command] : command;
 let endpoint: string;
 let client: Client;
 beforeAll(async () => {
@@ -46,6 +55,8 @@ beforeAll(async () => {
   client = connect(endpoint);
   atFileEnd(() => client.close());
   writeFileSync(join(dir, 'job.pl'), jobScript);
+  mkdirSync(join(dir, 'stubs'));
+  for (const name of stubbed) writeFileSync(join(dir, 'stubs', name), '#!/bin/sh\n', { mode: 0o755 });
 });
 
 function read(path: string): string {
@@ -69,13 +80,15 @@ async function startRow(start: Start, program: 'lock' | 'flock', ttlSeconds = 60
   const name = `row${++rowCount}`;
   const cwd = join(dir, name);
   mkdirSync(cwd);
-  const lock = `${command.map((word) => `'${word}'`).join(' ')} lock ${name} --ttl ${ttlSeconds} --endpoints ${endpoint} --`;
+  const lock = `${lockProgram.map((word) => `'${word}'`).join(' ')} lock ${name} --ttl ${ttlSeconds} --endpoints ${endpoint} --`;
   const words = { W: program === 'flock' ? 'flock file' : lock, J: 'perl ../job.pl 2>log' };
   const line = starts[start].replace(/[WJ]/g, (letter) => words[letter as 'W' | 'J']);
   const env = { PATH: process.env['PATH'], HOME: cwd, HISTFILE: '/dev/null' };
   const terminal = !hasTerminal(start) ? undefined : new Terminal(['bash', '--norc', '-i'], { cwd, env });
-  if (terminal === undefined) spawn('bash', ['-c', line], { cwd, env, stdio: 'ignore', detached: true });
-  else terminal.type(`${line}\n`);
+  // SIGQUIT must leave no core file.
+  const typed = `ulimit -c 0; ${line}`;
+  if (terminal === undefined) spawn('bash', ['-c', typed], { cwd, env, stdio: 'ignore', detached: true });
+  else terminal.type(`${typed}\n`);
   const job = await until('the job', () => Number(read(join(cwd, 'pid'))) || undefined, 60_000);
   const wrapper = start === 'around timeout' || hasStep(start) ? parentOf(parentOf(job)) : parentOf(job);
   const signals = (): string[] => read(join(cwd, 'signals')).match(/\w+/g) ?? [];
@@ -127,16 +140,30 @@ async function pressKey(row: Row, key: string): Promise<void> {
   row.terminal!.type(key);
 }
 
+/**
+ * `lock` takes signals that are more than `settleMs` apart for separate ones, and this process may stall for longer. So
+ * the wrapper is suspended until all are sent, except on a terminal, which its shell would then take back.
+ */
+async function signalEveryProcess({ wrapper, terminal }: Row, signal: NodeJS.Signals): Promise<void> {
+  if (terminal === undefined) {
+    process.kill(wrapper, 'SIGSTOP');
+    await waitForStop(wrapper);
+  }
+  for (const pid of family(wrapper)) sendSignal(pid, signal);
+  if (terminal === undefined) sendSignal(wrapper, 'SIGCONT');
+}
+
 /** Events after which the command decides when to exit, and the signal that it must get once. */
 const signalEvents: Record<string, { signal?: string; send(row: Row): unknown }> = {
   'SIGTERM to the wrapper': { signal: 'TERM', send: (row) => process.kill(row.wrapper, 'SIGTERM') },
   'SIGTERM to the group': { signal: 'TERM', send: (row) => process.kill(-row.group, 'SIGTERM') },
-  'SIGTERM to every process': {
-    signal: 'TERM',
-    send: (row) => family(row.wrapper).map((pid) => sendSignal(pid, 'SIGTERM')),
-  },
+  'SIGTERM to every process': { signal: 'TERM', send: (row) => signalEveryProcess(row, 'SIGTERM') },
+  'SIGQUIT to the wrapper': { signal: 'QUIT', send: (row) => process.kill(row.wrapper, 'SIGQUIT') },
+  'SIGQUIT to the group': { signal: 'QUIT', send: (row) => process.kill(-row.group, 'SIGQUIT') },
+  'SIGQUIT to every process': { signal: 'QUIT', send: (row) => signalEveryProcess(row, 'SIGQUIT') },
   'the time limit': { signal: 'TERM', send: (row) => process.kill(parentOf(row.wrapper), 'SIGALRM') },
   'Ctrl-C': { signal: 'INT', send: (row) => pressKey(row, '\x03') },
+  'Ctrl-\\': { signal: 'QUIT', send: (row) => pressKey(row, '\x1c') },
   'a hangup': {
     signal: 'HUP',
     async send(row) {
@@ -174,13 +201,13 @@ const fatalEvents: Record<string, { ttlSeconds?: number; send(row: Row): unknown
 
 const shortRows: Record<Start, RegExp> = {
   script: /every process|TERM to the group|hangup|SIGSTOP|deleted/,
-  foreground: /TERM to the wrapper|hangup/,
+  foreground: /(TERM|QUIT) to the wrapper|hangup/,
   'background, then fg': /Ctrl/,
   pipeline: /Ctrl-C|KILL to the wrapper/,
   'nohup in the background': /hangup/,
   'nohup in the foreground': /hangup/,
   'under timeout': /time limit/,
-  'with a step in its own group': /SIGTERM/,
+  'with a step in its own group': /SIGTERM|SIGQUIT to (the group|every)/,
   'around timeout': /TERM to the group|long Ctrl-Z|KILL to the group/,
 };
 
@@ -198,7 +225,7 @@ describe.concurrent.each(Object.keys(starts) as Start[])('started as: %s', { tim
   const rows = listEvents(start, signalEvents).flatMap((event) => {
     // flock passes no signal on.
     const needsWrapper =
-      event.endsWith('wrapper') || hasStep(start) || (start === 'around timeout' && /group|Ctrl-C/.test(event));
+      event.endsWith('wrapper') || hasStep(start) || (start === 'around timeout' && /group|Ctrl-[C\\]/.test(event));
     return (needsWrapper ? (['lock'] as const) : (['lock', 'flock'] as const)).map((program) => ({ program, event }));
   });
 

@@ -300,7 +300,7 @@ describe('the client port', () => {
       const socket = connectTcp(ours.options.clientPort, '127.0.0.1', () => resolve(socket));
       socket.on('error', reject);
     });
-  const sent = async (...pieces: readonly (string | Uint8Array)[]): Promise<{ answer: string; closed: boolean }> => {
+  const sent = async (pieces: readonly (string | Uint8Array)[], waitMs = 1500) => {
     const socket = await open();
     socket.removeAllListeners('error').on('error', () => undefined);
     let answer = '';
@@ -311,7 +311,7 @@ describe('the client port', () => {
       socket.write(piece);
       await sleep(5);
     }
-    await until('an answer or an end', () => closed || answer !== '', 1500).catch(() => undefined);
+    await until('an answer or an end', () => closed || answer !== '', waitMs).catch(() => undefined);
     await sleep(20);
     socket.destroy();
     return { answer, closed };
@@ -321,11 +321,11 @@ describe('the client port', () => {
   it('survives connections that send random bytes', async () => {
     const random = new SeededRandom(5);
     const garbage = (): Uint8Array => Uint8Array.from({ length: 1 + (random.u32() % 3000) }, () => random.u32() & 255);
-    for (let i = 0; i < (full ? 300 : 10); i++) await sent(garbage());
-    for (let i = 0; i < (full ? 300 : 10); i++) await sent(preface, garbage());
+    for (let i = 0; i < (full ? 300 : 10); i++) await sent([garbage()]);
+    for (let i = 0; i < (full ? 300 : 10); i++) await sent([preface, garbage()]);
     // Also send garbage after a valid SETTINGS frame.
     for (let i = 0; i < (full ? 300 : 10); i++)
-      await sent(preface, Uint8Array.from([0, 0, 0, 4, 0, 0, 0, 0, 0]), garbage());
+      await sent([preface, Uint8Array.from([0, 0, 0, 4, 0, 0, 0, 0, 0]), garbage()]);
   }, 600_000);
 
   const http1: Readonly<Record<string, string>> = {
@@ -341,7 +341,7 @@ describe('the client port', () => {
     'cut JSON': 'POST /v3/kv/put HTTP/1.1\r\nhost: x\r\ncontent-length: 5\r\n\r\n{"key',
   };
   it.each(Object.keys(http1))('sends an HTTP/1.1 response or closes the connection after %s', async (name) => {
-    const { answer, closed } = await sent(Buffer.from(http1[name]!, 'latin1'));
+    const { answer, closed } = await sent([Buffer.from(http1[name]!, 'latin1')], 30_000);
     expect(closed || /^HTTP\/1\.1 [2345]\d\d /.test(answer)).toBe(true);
   });
 
@@ -354,9 +354,10 @@ describe('the client port', () => {
       else if (i % 4 === 2) s.write(preface);
       else s.write('GET /health HTTP/1.1\r\nhos');
     });
-    const start = performance.now();
+    await clients[0]!.put('k2', 'first');
+    // The put has not waited for the member to close the connections with an incomplete preface.
+    expect(sockets.some((s, i) => i % 4 === 1 && !s.closed)).toBe(true);
     for (let i = 0; i < 50; i++) await clients[0]!.put('k2', String(i));
-    expect(performance.now() - start).toBeLessThan(10_000);
     for (const s of sockets) s.destroy();
   });
 

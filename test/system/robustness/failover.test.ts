@@ -26,23 +26,21 @@ describe('a client of three members', () => {
   const tool = (args: readonly string[]): ReturnType<typeof run> => run(launcher, [program, ...args]);
 
   it('does not wait for an unreachable endpoint while another one serves', async () => {
-    const client = connect({ endpoints: [dead, cluster.member(0).endpoint], connectTimeoutMs: 20_000 });
-    const began = performance.now();
+    // The dial timeouts outlast the test.
+    const client = connect({ endpoints: [dead, cluster.member(0).endpoint], connectTimeoutMs: 3_600_000 });
     for (let i = 0; i < 4; i++) await client.put('k', `${i}`);
     const watcher = client.watch('k');
     await until('the watch', () => watcher.id >= 0);
-    // This is well below the dial timeout, so the client did not wait for the dead endpoint.
-    expect(performance.now() - began).toBeLessThan(10_000);
     client.close();
     const r = await tool([
-      '--dial-timeout=20s',
+      '--dial-timeout=1h',
+      '--command-timeout=1h',
       `--endpoints=${dead},${cluster.member(1).endpoint}`,
       'get',
       'k',
       '--print-value-only',
     ]);
     expect([r.code, r.stdout]).toEqual([0, '3\n']);
-    expect(performance.now() - began).toBeLessThan(18_000);
   }, 120_000);
 
   it('fails with DeadlineExceeded when all endpoints are unreachable', async () => {

@@ -1,5 +1,5 @@
 // Tests the failpoint HTTP API that etcd's test suites use, and failpoints that delay only one stream.
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { connect, rpc, type Client } from '../../../src/client/index.ts';
 import { failpointNames } from '../../../src/host/failpoints.ts';
 import { freePorts, startSingleMember, run, launcher, program } from '../../support/member.ts';
@@ -36,6 +36,22 @@ describe('a member with GOFAIL_HTTP', () => {
   });
 
   it('delays only watch responses with a sleep at beforeSendWatchResponse', async () => {
+    // This client's watch stream stays blocked for the rest of the tests.
+    const blocked = connect({ endpoints: [member.endpoint] });
+    onTestFinished(() => blocked.close());
+    const watcher = blocked.watch('held');
+    let batches = 0;
+    watcher.onBatch = () => void batches++;
+    await watcher.ready;
+    await set('beforeSendWatchResponse', 'sleep("1h")');
+    await client.put('held', 'v');
+    await until('the response to sleep', async () => (await count('beforeSendWatchResponse')) > 0);
+    for (let i = 0; i < 20; i++) await client.put('held', 'v');
+    expect(batches).toBe(0);
+    await clear('beforeSendWatchResponse');
+  });
+
+  it('delivers all watch events in order after a pause before a response (beforeSendWatchResponse)', async () => {
     await set('beforeSendWatchResponse', 'sleep(300)');
     const watcher = client.watch('w', { prefix: true });
     const seen: number[] = [];
@@ -44,10 +60,7 @@ describe('a member with GOFAIL_HTTP', () => {
     };
     await until('the watch', () => watcher.id >= 0);
     const revisions: number[] = [];
-    const start = performance.now();
     for (let i = 0; i < 20; i++) revisions.push((await client.put(`w${i}`, 'v')).header!.revision);
-    expect(performance.now() - start, 'puts are not held up').toBeLessThan(2500);
-    expect(seen.length).toBeLessThan(20);
     await set('beforeSendWatchResponse', 'off');
     await until('all events', () => seen.length >= 20);
     expect(seen).toEqual(revisions);

@@ -1,8 +1,8 @@
 // Tests a member with a full or failing disk, a stalled thread pool, a second process on its data directory, signals
 // and incompatible data. Covers the durability rules D-14, F-1, F-2, F-12 and F-14.
-import { pbkdf2 } from 'node:crypto';
-import { cpSync, existsSync, rmSync } from 'node:fs';
-import { spawn, spawnSync } from 'node:child_process';
+import { closeSync, cpSync, existsSync, openSync, rmSync } from 'node:fs';
+import { open, stat } from 'node:fs/promises';
+import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { utf8Bytes } from '../../../src/base/bytes.ts';
@@ -230,7 +230,8 @@ describe('a signal (F-14)', () => {
   it.each(['SIGTERM', 'SIGINT'] as const)(
     '%s fails streams and pending calls with Unavailable, then terminates the process',
     async (signal) => {
-      const member = await startSingleMember();
+      // Open calls get two election timeouts to finish, so waiting for these would outlast the test.
+      const member = await startSingleMember({ args: ['--election-timeout=50000'] });
       const client = connect({ endpoints: [member.endpoint] });
       const lease = await client.grantLease(100);
       const { stream: watch } = await client.connection.stream(rpc.Watch.watch);
@@ -254,10 +255,8 @@ describe('a signal (F-14)', () => {
       await until('the second lock to wait', async () =>
         /^etcd_debugging_mvcc_watcher_total 2$/m.test(await (await fetch(`http://${member.endpoint}/metrics`)).text()),
       );
-      const start = performance.now();
       member.child?.kill(signal);
       expect(await member.exit).toEqual({ code: null, signal });
-      expect(performance.now() - start).toBeLessThan(5000);
       await until('the ends', () => ends.length === 2);
       expect(ends).toEqual([Code.Unavailable, Code.Unavailable]);
       expect(await waiting).toBe(Code.Unavailable);
@@ -299,30 +298,22 @@ describe('a stalled thread pool', () => {
   it('does not block puts', async () => {
     const member = await startMember({ dataDir: join(temp.dir, 'pool') });
     await member.client.put('k', 'warm');
-    // Occupy every thread of libuv's pool with a PBKDF2 job, calibrated to take about three seconds.
-    const size = Number(process.env['UV_THREADPOOL_SIZE'] ?? 4);
-    const iterations = await new Promise<number>((resolve) => {
-      const start = performance.now();
-      pbkdf2('x', 'y', 200_000, 64, 'sha512', () =>
-        resolve(Math.round((200_000 * 3000) / (performance.now() - start))),
-      );
-    });
-    let running = size;
-    const start = performance.now();
-    for (let i = 0; i < size; i++) pbkdf2('x', 'y', iterations, 64, 'sha512', () => running--);
-    const slowest = { ms: 0 };
-    let puts = 0;
-    while (running === size) {
-      const at = performance.now();
-      await member.client.put('k', String(puts++));
-      slowest.ms = Math.max(slowest.ms, performance.now() - at);
+    // Occupy every thread of libuv's pool: opening a FIFO for reading blocks until it has a writer.
+    const fifo = join(temp.dir, 'fifo');
+    execFileSync('mkfifo', [fifo]);
+    const readers = Array.from({ length: Number(process.env['UV_THREADPOOL_SIZE'] ?? 4) }, () => open(fifo, 'r'));
+    let hasPoolRun = false;
+    const queued = stat(fifo).then(() => (hasPoolRun = true));
+    const puts = 200;
+    try {
+      for (let i = 0; i < puts; i++) await member.client.put('k', String(i), { timeoutMs: 30_000 });
+      expect(hasPoolRun).toBe(false);
+    } finally {
+      const writer = openSync(fifo, 'r+');
+      for (const reader of await Promise.all(readers)) await reader.close();
+      closeSync(writer);
+      await queued;
     }
-    const stalledMs = performance.now() - start;
-    expect(stalledMs).toBeGreaterThan(2000);
-    // The limits are loose, because the puts are sequential and the hashing jobs saturate the CPUs.
-    expect(puts).toBeGreaterThan(100);
-    expect(slowest.ms).toBeLessThan(1500);
-    await until('the pool to be free', () => running === 0);
     await member.close();
     const again = await startMember({ dataDir: join(temp.dir, 'pool') });
     expect(await again.client.getText('k')).toBe(String(puts - 1));

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { connect, rpc, type Client } from '../../../src/client/index.ts';
 import { freePorts, MemberProcess, scratch } from '../../support/member.ts';
+import { waitForStableLeader } from '../../support/net/stable-leader.ts';
 import { until } from '../../support/wait.mjs';
 
 let temp: ReturnType<typeof scratch>;
@@ -40,6 +41,7 @@ async function start(name: string, n: number): Promise<void> {
   });
   for (const m of members) m.spawn();
   for (const m of members) await m.ready();
+  await waitForStableLeader(members.map((m) => m.endpoint));
 }
 
 function clientOf(...of: readonly MemberProcess[]): Client {

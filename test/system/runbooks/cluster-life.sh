@@ -35,13 +35,27 @@ has_text() { grep -qF -e "$2" "$1" || fail "'$2' is missing from: $(cat "$1")"; 
 service_has() { [ "$(on "${machine[$1]}" systemctl show tsetcd --value -p "$2")" = "$3" ]; }
 has_logged() { on "${machine[$1]}" journalctl -b -u tsetcd -o cat | grep -F -e "$2" >/dev/null; }
 
-# Runs doctor, and ignores its findings about slowness, which a busy test machine can cause.
+# The findings of doctor that a busy test machine can cause. Some of them remain for an hour.
+slowness='^(slow-|late-|leader-changes)'
+# Runs doctor, and ignores its findings about slowness.
 diagnose() {
   tsetcd doctor -w json --command-timeout "${1:-3s}" >"$work/doctor.log" || true
-  jq -r '["\(.members) members, \(.spare) may fail"] + ([.findings[].id | select(test("^(slow-|late-|leader-changes)") | not)] | unique) | join("; ")' "$work/doctor.log"
+  jq -r --arg slowness "$slowness" '["\(.members) members, \(.spare) may fail"] + ([.findings[].id | select(test($slowness) | not)] | unique) | join("; ")' "$work/doctor.log"
 }
 # The firewall makes doctor wait for its whole timeout, so try a short one first.
-doctor_says() { [[ $(diagnose 1s) =~ ^$1$ || $(diagnose) =~ ^$1$ ]]; }
+doctor_says() {
+  local said
+  [[ $(diagnose 1s) =~ ^$1$ ]] || { said=$(diagnose) && echo "$said" && [[ $said =~ ^$1$ ]]; }
+}
+# Runs the monitor's checks. The first one is doctor, which may warn of slowness, but of nothing else.
+monitor_passes() {
+  local code is_only_slow='.verdict == "warning" and all(.findings[]; .id | test($slowness))'
+  code=$(block --max-age) || return
+  admin "$(head -n 1 <<<"$code") -w json" >"$work/doctor.log" ||
+    [ "$(jq --arg slowness "$slowness" "$is_only_slow" "$work/doctor.log")" = true ] ||
+    { jq -c '[.verdict, .findings[].what]' "$work/doctor.log"; return 1; }
+  admin "$(tail -n +2 <<<"$code")"
+}
 as_app() { tsetcd --context prod --cert prod/admin/pki/app.crt --key prod/admin/pki/app.key "$@"; }
 # probe_peer CERTIFICATE: connects from a member's address, which the firewall admits.
 probe_peer() {
@@ -84,7 +98,7 @@ create_cluster() {
   typed '--restore'
   ENDPOINTS=https://$HOST_A:2379,https://$HOST_B:2379,https://$HOST_C:2379
   typed 'context add'
-  retry "the monitor's checks" typed '--max-age'
+  retry "the monitor's checks" monitor_passes
   on 1 systemd-analyze verify /etc/systemd/system/tsetcd.service 2>&1 | (! grep tsetcd)
   on 100 systemd-analyze verify /etc/systemd/system/tsetcd-backup.service 2>&1 | (! grep tsetcd)
   if admin "scp -r prod/a $HOST_B: && ssh $HOST_B sudo sh a/install.sh"; then fail 'a was installed over b'; fi
@@ -100,6 +114,26 @@ stop_locked_command() {
   on 100 systemctl stop locked
   [ -e cleaned ] || fail 'the cleanup was cut short'
   [ -z "$(tsetcd --context prod get app/job/ --prefix)" ] || fail 'the lock was not released'
+}
+
+# The job exits with 0 after its cleanup, which must not count as this period's run.
+stop_periodic_job() {
+  step "an interrupted periodic job, after $SECONDS s"
+  local lock=(lock app/report --once-per 20h --)
+  # systemd may also signal a process that starts while it lists the unit's. A second signal to the script ends it.
+  local cleanup='trap - TERM; until sleep 1; do :; done; touch report.cleaned; exit 0'
+  printf '%s\n' "trap '$cleanup' TERM" 'touch report.started' 'sleep 200' >report.sh
+  on 100 systemd-run -q --unit report --uid ops --working-directory /home/ops tsetcd --context prod "${lock[@]}" bash report.sh
+  retry 'the periodic job' test -e report.started
+  on 100 systemctl stop report
+  [ -e report.cleaned ] || fail 'the cleanup was cut short'
+  on 100 systemctl reset-failed report
+  admin "scp prod/admin/pki/{ca.crt,app.crt,app.key} $HOST_A:"
+  local as_app=(--endpoints "https://$HOST_A:2379" --cacert ca.crt --cert app.crt --key app.key)
+  [ "$(admin "ssh $HOST_A tsetcd ${as_app[*]} ${lock[*]} echo ran")" = ran ] ||
+    fail 'another machine skipped the job'
+  [ -z "$(tsetcd --context prod "${lock[@]}" echo ran)" ] || fail 'the job ran twice'
+  tsetcd --context prod del app/report.last-run >/dev/null
 }
 
 # install_bad_setting LINE CAUSE: install.sh fails twice, and its advice brings the member back.
@@ -289,6 +323,7 @@ create_cluster
 case $story in
   short)
     stop_locked_command
+    stop_periodic_job
     install_bad_setting "${unwritable_log[@]}"
     boot_without_volumes
     rescue b c

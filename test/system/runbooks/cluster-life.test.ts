@@ -31,6 +31,15 @@ function nameCgroups(): string[] {
     .map((dir) => join(dir, `tsetcd-life-${process.pid}`));
 }
 
+/** Begins with the lines that show the cause of a failure, since CI cuts a long message short. */
+function describeLastStage(output: string): string {
+  const stage = output.slice(output.lastIndexOf('\n== ') + 1);
+  const [beforeLogs = ''] = stage.split(/^--- \S+\.log$/m);
+  const [title, ...lines] = beforeLogs.trimEnd().split('\n');
+  const last = lines.slice(-8).map((line) => line.slice(0, 240));
+  return [`${title}; its last lines, newest first:`, ...last.reverse(), '', stage].join('\n');
+}
+
 const stories = [
   ['survives a bad setting, power cuts, missing volumes, quorum loss and the loss of all machines', 'short'],
   ['stays secure, writable and backed up through the other runbooks', 'operations'],
@@ -59,7 +68,7 @@ it.for(stories)('the production cluster %s', { timeout: 1_800_000 }, async ([, s
       },
     );
     skip(code === cannotBoot, `cannot boot a machine: ${stdout.split('\n')[0]}`);
-    expect(code, stdout.slice(stdout.lastIndexOf('\n== '))).toBe(0);
+    expect(code, describeLastStage(stdout)).toBe(0);
   } finally {
     spawnSync('find', [...cgroups, '-depth', '-type', 'd', '-delete']);
   }

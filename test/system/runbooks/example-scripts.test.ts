@@ -12,7 +12,7 @@ import { readCodeBlocks } from '../docs/page.ts';
 
 const examples = join(repoRoot, 'examples/runbooks');
 const guideScript = readCodeBlocks('docs/guides/scripting.md')
-  .find(({ language }) => language === 'bash')
+  .find(({ lines }) => lines[0]?.startsWith('tsetcd lock locks/release'))
   .lines.join('\n');
 const { dir } = scratch();
 let cluster: ProcessCluster;
@@ -87,12 +87,27 @@ describe('deploy.sh', () => {
   });
 
   it.each([
-    { step: 'the check', line: 'deploy.sh shop/ second.yml false', says: 'Rolling shop/ back' },
+    { step: 'the check', line: 'deploy.sh shop/ second.yml false', says: 'Reverting revision' },
     { step: 'the limit on deletions', line: 'MAX_DELETES=0 deploy.sh shop/ second.yml true', says: '--max-deletes' },
   ])('leaves the earlier keys and no lock when $step fails', async ({ line, says }) => {
     expect(await bash(line)).toMatchObject({ code: 1, stderr: expect.stringContaining(says) });
     expect(await read('shop/')).toBe(deployed);
     expect(await read('locks/')).toBe('');
+  });
+
+  it("deploys only what was reviewed, and its undo keeps another owner's keys and a later change", async () => {
+    const deploy = (line: string) => bash(`export EXCEPT_PREFIX=shop/canary/; ${line}`);
+    await bash('tsetcd put shop/canary/weight 5');
+    const review = await deploy('deploy.sh --review shop/ second.yml');
+    expect(review).toMatchObject({ code: 0, stdout: expect.stringContaining('~ shop/db/host\n    - a\n    + b\n') });
+    const [, id] = /--if-plan (\w+)/.exec(review.stdout);
+    expect(await deploy(`IF_PLAN=${id} deploy.sh shop/ first.yml true`)).toMatchObject({ code: 1, stdout: '' });
+    const check = `sh -c 'tsetcd get shop/db/user; tsetcd put shop/fix 1; false'`;
+    expect(await deploy(`IF_PLAN=${id} deploy.sh shop/ second.yml ${check}`)).toMatchObject({
+      code: 1,
+      stdout: expect.stringContaining('shop/db/user\nu\n'),
+    });
+    expect(await read('shop/')).toBe('shop/canary/weight\n5\nshop/db/host\na\nshop/fix\n1\nshop/port\n80\n');
   });
 });
 
@@ -182,6 +197,32 @@ describe('the scripts', { timeout: 180_000 }, () => {
     expect(await bash(maintain)).toMatchObject({ code: 0, stderr: expect.stringContaining('no space left') });
   });
 
+  it.each([
+    ['the variable', 'export ETCDCTL_NAMESPACE=team/'],
+    [
+      'the context',
+      `export XDG_CONFIG_HOME=$PWD/team; all=$ETCDCTL_ENDPOINTS; unset ETCDCTL_ENDPOINTS
+       tsetcd context add team --endpoints "$all" --namespace team/; tsetcd context use team`,
+    ],
+  ])("and doctor's remedy work with a namespace in %s", async (_, setting) => {
+    const client = cluster.client(cluster.member(0));
+    const [{ ID: memberID }] = await client.members();
+    await client.put('history', '1');
+    const { header } = await client.put('history', '2');
+    await client.call(Maintenance.alarm, {
+      action: AlarmRequest_AlarmAction.ACTIVATE,
+      alarm: AlarmType.NOSPACE,
+      memberID,
+    });
+    onTestFinished(async () => void (await bash('tsetcd alarm disarm')));
+    const result = await bash(`set -e; ${setting}; echo 'a: 1' >site.yml
+      if tsetcd compaction 1 2>refusal; then exit 9; fi; grep -q "to run it on all keys" refusal
+      eval "$(tsetcd doctor | grep -m1 'tsetcd compaction')"
+      deploy.sh site/ site.yml true; verified-snapshot.sh team.db; ${maintain}`);
+    expect(result, result.stderr).toMatchObject({ code: 0, stderr: expect.not.stringContaining('Error') });
+    await expect(client.get('history', { revision: header.revision - 1 })).rejects.toThrow('compacted');
+  });
+
   it('do not pin the current context under a lock of another one', async () => {
     const result = await bash(`export XDG_CONFIG_HOME=$PWD/two; echo 'a: 1' >site.yml
       all=$ETCDCTL_ENDPOINTS; unset ETCDCTL_ENDPOINTS
@@ -205,5 +246,38 @@ describe('the scripts', { timeout: 180_000 }, () => {
       stdout: expect.stringContaining('TSETCD_CONTEXT=prod tsetcd rollback'),
     });
     expect(result.stderr).not.toContain('context prod');
+  });
+});
+
+describe('rolling-restart.sh', () => {
+  /** Restarts four back ends at once, two at a time. Each leaves a file `down.N` until `healthCheck` has passed. */
+  const restartAll = (service: string, healthCheck: string) =>
+    bash(`mkdir -p ${service} && cd ${service}
+      for n in 1 2 3 4; do
+        LIMIT=2 rolling-restart.sh ${service} sh -c 'touch down.$0; ls | grep -c down >>counts; ${healthCheck} && rm down.$0' $n &
+        callers+=($!)
+      done
+      for pid in "\${callers[@]}"; do wait $pid && echo restarted; done`);
+  const readCounts = (service: string): number[] =>
+    readFileSync(join(dir, service, 'counts'), 'utf8')
+      .trim()
+      .split('\n')
+      .map(Number);
+
+  it('restarts every back end with a good release, and leaves no key', async () => {
+    expect(await restartAll('good', 'true')).toMatchObject({ stdout: 'restarted\n'.repeat(4), stderr: '' });
+    expect(Math.max(...readCounts('good'))).toBeLessThanOrEqual(2);
+    expect(await read('restarts/good/')).toBe('');
+  });
+
+  it.each([
+    ['fails', 'false', 'has failed. To resume'],
+    ['dies', 'kill -KILL $PPID; false', 'has not finished. To resume'],
+  ])('takes down at most the limit if each restart %s, and resumes as it advises', async (service, check, message) => {
+    const { stdout, stderr } = await restartAll(service, check);
+    expect({ stdout, stderr }).toEqual({ stdout: '', stderr: expect.stringContaining(message) });
+    expect(readCounts(service).length).toBeLessThanOrEqual(2);
+    const advice = /run: (.*)/.exec(stderr)![1];
+    expect(await bash(`${advice} && rolling-restart.sh ${service} true`)).toMatchObject({ code: 0 });
   });
 });

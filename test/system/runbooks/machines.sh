@@ -100,13 +100,15 @@ admin() {
     bash -ec "$variables"$'\n'"${functions:-}"$'\n'"$1" </dev/null
 }
 
-# Saves the journals after a failure, and stops the machines before their files are removed.
+# shut_down LAST-COMMAND: after a failure, says where it was and saves the journals. Stops the machines before their
+# files are removed.
 shut_down() {
   local status=$? n
+  [ $status = 0 ] || echo "Status $status in ${FUNCNAME[*]:1}, called at lines ${BASH_LINENO[*]:1}: $1" >&2
   [ $status = 0 ] || for n in "${!init[@]}"; do on "$n" journalctl -u 'tsetcd*' -o cat | cut -c -400 >"$work/$n.log" || true; done
   cut_power "${!init[@]}" 2>/dev/null
   return $status
 }
-trap 'shut_down && :; finish' EXIT
+trap 'shut_down "$BASH_COMMAND" && :; finish' EXIT
 
 boot 100 || { echo "systemd-nspawn: $(tail -n 1 "$work/boot.log")"; exit 77; }

@@ -91,6 +91,11 @@ describe.runIf(process.platform === 'linux').each(['lock job', 'exec app/'])('%s
     expect(await runJob('cat <(echo a) <(echo b)')).toMatchObject({ code: 0, stdout: 'a\nb\n' });
   });
 
+  it('passes on a high descriptor that no argument names, but no low one', async () => {
+    const job = `bash -c 'cat <&200; [ -e /dev/fd/7 ] || echo closed' 200<plain-script 7<plain-script`;
+    expect(await runJob(job)).toMatchObject({ code: 0, stdout: 'echo "$1"; exit 7closed\n' });
+  });
+
   it('accepts an argument that names a closed descriptor', async () => {
     expect(await runJob('echo /dev/fd/987')).toMatchObject({ code: 0, stdout: '/dev/fd/987\n' });
   });

@@ -92,7 +92,6 @@ describe('members without a quorum', () => {
   it('S-114: bound their pending proposals, and respond to each before its deadline', async () => {
     const cluster = new TestCluster(['a', 'b', 'c']);
     await cluster.start();
-    await until('a leader', () => cluster.leader !== undefined);
     const leader = cluster.leader!;
     for (const [name, s] of cluster.servers) if (s !== leader) cluster.cut.add(name);
     const channel = leader.channel();

@@ -108,6 +108,8 @@ interface Route {
   readonly title: string;
   /** Whether a client certificate identifies no user here. */
   readonly needsPassword?: boolean;
+  /** The route checks its access every few seconds, so it may or may not notice a brief revocation. */
+  readonly pollsAccess?: boolean;
   /** The route waits for its key to be deleted. The others return its new value. */
   readonly isWaiter?: boolean;
   open(caller: Caller): Promise<Outcome>;
@@ -196,6 +198,7 @@ const routes: readonly Route[] = [
   {
     title: "the console's Live view",
     needsPassword: true,
+    pollsAccess: true,
     async open({ http, key, change }) {
       const headers: Record<string, string> = {};
       if (change.precedesAuth === undefined) {
@@ -213,7 +216,8 @@ const routes: readonly Route[] = [
 const cells = changes.flatMap((change, c) =>
   routes
     .map((route, r) => ({ change, route, name: `user${c}`, key: `user${c}/route${r}/1` }))
-    .filter(({ route }) => change.precedesAuth !== 'own' || route.needsPassword !== true),
+    .filter(({ route }) => change.precedesAuth !== 'own' || route.needsPassword !== true)
+    .filter(({ route }) => !(route.pollsAccess && change.keepsAccess && change.after)),
 );
 
 describe.each(['simple', 'jwt'])('with %s tokens', (kind) => {

@@ -236,8 +236,9 @@ describe('an interrupted write', () => {
     for await (const _ of fixture.client.watch(`1of${folders}/`, { prefix: true })) break;
     terminal.type(ctrl('c'));
     expect(await terminal.exit).toBe(130);
-    expect(terminal.text).toContain(scope);
-    expect(terminal.text.match(/(?<=tsetcd rollback )\S+/g)).toEqual(undone);
+    // If the last batch got no response, the undo is no revert, and says what else it affects.
+    expect(terminal.text).toMatch(new RegExp(`--revert=|${scope}`));
+    expect(/tsetcd rollback (.*?) --/.exec(terminal.text)[1].split(' ')).toEqual(undone);
   });
 
   it.each(['tsetcd check perf', 'etcdctl check perf', 'tsetcd check datascale --load=m'])(

@@ -25,10 +25,18 @@ it('txn completes a key with spaces level by level, and deletes only that key', 
   });
 });
 
-it('txn says at once that a two-key del is a range, and counts its keys', async () => {
+it('txn needs --range for a two-key del, and counts its keys at once', async () => {
   for (const key of ['r1', 'r2', 'r3']) await fixture.client.put(key, '1');
   const terminal = fixture.open('tsetcd txn -i');
-  await converse(terminal, ['if> ', '\rdel r1 r3\r'], ['range'], ['2 keys'], ['then> ', ctrl('c')]);
+  await converse(
+    terminal,
+    ['if> ', '\rdel r1 r3\r'],
+    ['add --range'],
+    ['then> ', 'del r1 r3 --range\r'],
+    ['deletes a range'],
+    ['2 keys'],
+    ['then> ', ctrl('c')],
+  );
   expect(await terminal.exit).toBe(130);
   expect(await fixture.count('r')).toBe(3);
 });

@@ -7,7 +7,7 @@ const summarize = (fields) => {
   return summarizeDenials([{ denials: [DeniedCall.decode(DeniedCall.encode(call))] }])[0];
 };
 
-it("a grant names the role's other users, and counts those that the member left out", () => {
+it('a grant names the other users of a role that a member of 0.11.0 advises, and counts those left out', () => {
   expect(summarize({ roleUserCount: 1 }).grant).toMatchObject({ role: 'team', otherUsers: '' });
   expect(summarize({ roleUserCount: 5, otherUsers: ['bob'] }).grant).toMatchObject({ otherUsers: 'bob and 3 more' });
 });

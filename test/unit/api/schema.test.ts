@@ -59,14 +59,17 @@ describe('proto/', () => {
     expect(want.size).toBeGreaterThan(150);
   });
 
-  const header = '.etcdserverpb.RequestHeader';
+  const added = {
+    '.etcdserverpb.RequestHeader': { time: [2000, 'uint64', false, ''] },
+    '.membershippb.Attributes': { directory_id: [1000, 'string', false, ''] },
+  };
 
-  it("adds only a time field, number 2000, to etcd's raft request header", () => {
-    const { fields } = want.get(header) as { fields: object };
-    expect(have.get(header)).toEqual({ fields: { ...fields, time: [2000, 'uint64', false, ''] } });
+  it.each(Object.entries(added))("adds to etcd's %s only %j", (name, extra) => {
+    const { fields } = want.get(name) as { fields: object };
+    expect(have.get(name)).toEqual({ fields: { ...fields, ...extra } });
   });
 
-  it.each([...want.keys()].filter((name) => name !== header))("declares %s as etcd's recorded schema does", (name) => {
+  it.each([...want.keys()].filter((name) => !(name in added)))("declares %s as etcd's recorded schema does", (name) => {
     expect(have.get(name)).toEqual(want.get(name));
   });
 });

@@ -85,6 +85,17 @@ it('backup IDs contain their time, and backup file names parse back to their ID'
     expect(parseBackupFileName(other), other).toBeUndefined();
 });
 
+it.each([
+  ['removed', (held: Listed) => held],
+  ['marked as complete', (held: Listed) => held.add(`${a}.run`, 'whole\n')],
+])('a backup that was finished during the listing is no problem if its run file was %s', async (_, finish) => {
+  const held = finish(new Listed().add(`${a}.db`, 100));
+  const files = await held.storage.list();
+  expect((await readBackupCatalog(held.storage, files)).problems).toMatchObject([{ backupId: a }]);
+  held.add(`${a}.json`, encodeManifest(entry(a)));
+  expect((await readBackupCatalog(held.storage, files)).problems).toEqual([]);
+});
+
 describe('parseManifest', () => {
   const parsed = (more: object): unknown => {
     try {

@@ -55,7 +55,7 @@ it.each([
   [[permit('3'), permit('3'), permit('2')], 2],
   [[permit('2'), permit(''), permit('')], 2],
   [[permit('0'), permit('0')], 0],
-  [[permit(''), permit('')], undefined],
+  [[permit(''), permit('')], 2],
   [[reader, reader, writer, reader], 2],
   [[writer, reader], 1],
 ])('countLockHolders of %j is %s', (queue, count) => {

@@ -1,5 +1,5 @@
 // Tests which requests the Client's methods send, and how they convert the responses.
-import { beforeEach, describe, expect, it, vi } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { errors, RpcError } from '../../../src/api/status.ts';
 import { checkTtl, toRequestKeyRange } from '../../../src/client/arguments.ts';
 import { Client } from '../../../src/client/client.ts';
@@ -133,7 +133,7 @@ describe('Client key operations', () => {
     client.watch('a', { noDelete: true });
     expect(client.watch('b', { signal: AbortSignal.abort() }).ended).toBe(true);
     client.watch('a');
-    await vi.waitFor(() => expect(script.last.sent.length).toBe(3));
+    await expect.poll(() => script.last.sent.length).toBe(3);
     client.requestWatchProgress();
     expect(script.last.sent).toMatchObject([
       {

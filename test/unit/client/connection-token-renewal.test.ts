@@ -1,5 +1,5 @@
 // Tests that the client logs in again after timeouts, since a restored cluster does not answer calls with an old token.
-import { expect, it, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { Auth, KV, type MethodDef } from '../../../src/api/gen/methods.ts';
 import { Code, errors, RpcError } from '../../../src/api/status.ts';
 import { FailoverConnection } from '../../../src/client/connection.ts';
@@ -43,7 +43,7 @@ it('the client logs in again after three consecutive timeouts', async () => {
   restore();
   for (let i = 0; i < 3; i++) answers.push(await asks(connection));
   expect(answers).toEqual(['answered', 'timeout', 'timeout', 'timeout']);
-  await vi.waitFor(async () => expect(await asks(connection)).toBe('answered'));
+  await expect.poll(() => asks(connection)).toBe('answered');
   restore();
   // Further timeouts cause no more logins, which would only add load to a busy cluster.
   for (let i = 0; i < 10; i++) await asks(connection);

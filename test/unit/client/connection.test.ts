@@ -9,7 +9,7 @@ import { FailoverConnection } from '../../../src/client/connection.ts';
 import { EtcdError } from '../../../src/client/errors.ts';
 import { MemberProbe } from '../../../src/client/failover/hang-detection.ts';
 import type { ClientOptions } from '../../../src/client/options.ts';
-import type { CallOptions, Channel } from '../../../src/wire/channel.ts';
+import { type CallOptions, type Channel, responseLimit } from '../../../src/wire/channel.ts';
 import { channelClosedStatus, type ChannelOptions } from '../../../src/wire/client/channel-options.ts';
 import { sleepOrCancel } from '../../../src/client/timers.ts';
 import { typeError } from './type-error.ts';
@@ -157,7 +157,12 @@ describe('FailoverConnection.call', () => {
     ]);
     make();
     await read();
-    expect(asked[2]?.options).toEqual({ metadata: {}, signal: undefined, timeoutMs: undefined });
+    expect(asked[2]?.options).toStrictEqual({
+      metadata: {},
+      [responseLimit]: undefined,
+      signal: undefined,
+      timeoutMs: undefined,
+    });
   });
 
   it('sends nothing when the deadline has already passed', async () => {

@@ -1,5 +1,5 @@
 // Tests that an election observer resumes after a disconnect, even if its revision was compacted meanwhile.
-import { expect, it, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { WatchResponse, type WatchRequest } from '../../../src/api/gen/etcdserverpb.ts';
 import { Client } from '../../../src/client/client.ts';
 import { observe } from '../../../src/client/concurrency/election.ts';
@@ -17,7 +17,7 @@ it('an election observer rereads the leader after a compaction, and yields only 
   expect(String((await seen.next()).value?.value)).toBe('v5');
   const next = seen.next();
   for (const [i, last] of [5, 42].entries()) {
-    await vi.waitFor(() => expect(script.streams[i]?.sent.length).toBe(1));
+    await expect.poll(() => script.streams[i]?.sent.length).toBe(1);
     leads(last);
     script.last.answer(
       WatchResponse.decode(WatchResponse.encode({ created: true, canceled: true, compactRevision: 60 })),

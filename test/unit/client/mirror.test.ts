@@ -1,5 +1,5 @@
 // Tests the requests of the mirror's Syncer: it reads all pages at one revision, then watches for later changes.
-import { beforeEach, expect, it, vi } from 'vitest';
+import { beforeEach, expect, it } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
 import { Syncer, type SyncerOptions } from '../../../src/client/mirror.ts';
 import { ScriptedLayer } from './scripted-layer.ts';
@@ -39,7 +39,7 @@ it("Syncer reads later pages at the first page's revision, then watches from the
   ]);
   expect([pages, syncer.revision]).toEqual([2, 9]);
   syncer.updates();
-  await vi.waitFor(() => expect(script.streams.length).toBe(1));
+  await expect.poll(() => script.streams.length).toBe(1);
   const created = (script.last.sent[0] as { createRequest: Range & { startRevision: number } }).createRequest;
   expect([text(created), created.startRevision]).toEqual(['p/ to p0', 10]);
   client.close();

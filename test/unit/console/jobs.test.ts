@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { planWrite } from '../../../src/bulk/planned-change.ts';
-import { type Job, JobStore, stateAfterRun } from '../../../src/console/jobs.ts';
+import { type Job, JobStore } from '../../../src/console/jobs.ts';
 
 const add = (jobs: JobStore, id: string, user = ''): Job =>
   jobs.add({
@@ -13,21 +13,6 @@ const add = (jobs: JobStore, id: string, user = ''): Job =>
     time: 0,
     ranges: [],
   });
-
-it.each([
-  ['planned', false, 'none', 'planned'],
-  ['planned', false, 'some', 'interrupted'],
-  ['interrupted', false, 'all', 'done'],
-  ['done', false, 'some', 'done'],
-  ['done', true, 'none', 'done'],
-  ['interrupted', true, 'some', 'undo-interrupted'],
-  ['undo-interrupted', true, 'all', 'undone'],
-] as const)(
-  'stateAfterRun moves a job from %s (undo: %s, keys written: %s) to %s',
-  (before, isUndo, written, after) => {
-    expect(stateAfterRun(before, isUndo, written)).toBe(after);
-  },
-);
 
 it('JobStore caps the jobs per user, and evicts running or offered jobs last', () => {
   const jobs = new JobStore();

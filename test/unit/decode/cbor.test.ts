@@ -17,7 +17,9 @@ it.each([
   ['83f4f5f6', '[false,true,null]'],
   ['62c3bc', '"ü"'],
   ['bf61610161629f0203ffff', '{"a":1,"b":[2,3]}'],
-  ['7f61616162ff', '"ab"'],
+  ['c11a514b67b0', '1363896240'],
+  ['d7824101d54102', '["01","Ag"]'],
+  ['f7', 'null'],
   ['a242686942686901d6426869', '{"hi":"hi","1":"aGk="}'],
   ['41ff', '"/w=="'],
 ])('decodeCbor decodes %s as %s', (hex, json) => expect(stringifyDecodedJson(decodeCbor(bytes(hex)))).toBe(json));
@@ -38,3 +40,9 @@ it.each(['auto', 'kubernetes'] as const)(
     expect(decode('k8s:enc:kms:v2:vault:\n\xff').form).toBe('encrypted');
   },
 );
+
+it('decodeCbor refuses a string in chunks, too many lists, and nesting that exhausts the stack', () => {
+  expect(() => decodeCbor(bytes('7f61616162ff'))).toThrow(ProtoDecodeError);
+  expect(() => decodeCbor(bytes(`9f${'80'.repeat(300_000)}ff`))).toThrow('too large');
+  expect(() => decodeCbor(bytes(`${'c1'.repeat(200_000)}00`))).toThrow('nested too deeply');
+});

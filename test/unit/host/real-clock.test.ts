@@ -88,7 +88,9 @@ describe('RealClock', () => {
 
   it('reports time in milliseconds, and runs deferred callbacks asynchronously', async () => {
     const clock = new RealClock();
-    expect(Math.abs(clock.wall() - Date.now())).toBeLessThan(1000);
+    const [beforeMs, wallMs, afterMs] = [Date.now(), clock.wall(), Date.now()];
+    expect(wallMs).toBeGreaterThanOrEqual(beforeMs);
+    expect(wallMs).toBeLessThanOrEqual(afterMs);
     expect(clock.mono()).toBeLessThanOrEqual(performance.now());
     let done = false;
     clock.defer(() => (done = true));

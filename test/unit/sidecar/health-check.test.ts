@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { clientClock } from '../../../src/client/timers.ts';
-import { followHealth } from '../../../src/sidecar/health-check.ts';
+import { createUrlCheck, followHealth } from '../../../src/sidecar/health-check.ts';
 
 it.each([
   ['++-+--++', ['up at 2']],
@@ -17,4 +17,11 @@ it.each([
   for await (const health of followHealth(check, { intervalMs: 0, rise: 2, fall: 3 }, clientClock, end.signal))
     changes.push(`${health === 'healthy' ? 'up' : 'down'} at ${count}`);
   expect(changes).toEqual(expected);
+});
+
+it('createUrlCheck refuses a path that a TCP check would ignore', () => {
+  for (const url of ['tcp://127.0.0.1:80/health', 'tcp://127.0.0.1:80?ready'])
+    expect(() => createUrlCheck(url, 1000), url).toThrow('http:// or https:// URL, or tcp://HOST:PORT');
+  for (const url of ['tcp://127.0.0.1:80', 'tcp://127.0.0.1:80/', 'http://127.0.0.1:80/health'])
+    expect(createUrlCheck(url, 1000), url).toBeTypeOf('function');
 });

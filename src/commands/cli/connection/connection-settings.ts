@@ -23,7 +23,7 @@ export interface MergedSettings {
 }
 
 export const clusterSettings: readonly string[] = ['endpoints', 'discovery-srv'];
-const passwordSettings: readonly string[] = ['password', 'password-file', 'password-command'];
+export const passwordSettings = ['password', 'password-file', 'password-command'] as const;
 export const loginSettings: readonly string[] = ['user', 'auth-jwt-token', ...passwordSettings];
 
 /**
@@ -55,7 +55,8 @@ export function mergeConnectionSettings({
 function alternativesTo(name: string, value: string, saved: Settings): readonly string[] {
   const savedUser = saved.get('user')?.value;
   if (clusterSettings.includes(name)) return clusterSettings;
-  if (passwordSettings.includes(name)) return savedUser?.includes(':') === true ? loginSettings : passwordSettings;
+  if (passwordSettings.some((setting) => setting === name))
+    return savedUser?.includes(':') === true ? loginSettings : passwordSettings;
   if (name === 'auth-jwt-token') return loginSettings;
   // One user's password is never sent for another user.
   if (name === 'user') return savedUser === undefined || savedUser === value ? ['auth-jwt-token'] : loginSettings;

@@ -7,7 +7,6 @@ import { Auth } from '../../../api/gen/methods.ts';
 import { findEtcdErrorName } from '../../../bulk/txn-splitter.ts';
 import { Client } from '../../../client/client.ts';
 import type { ClientOptions } from '../../../client/options.ts';
-import { userFromTokenOrCert } from '../../../client/certified-user.ts';
 import { canPromptOnTerminal } from '../../../host/platform/terminal.ts';
 import { stdin } from '../../process/input.ts';
 import { askPasswordOnTerminal } from '../../process/password.ts';
@@ -26,19 +25,17 @@ export async function askPasswordBesideData(
   if (fstatSync(0).isCharacterDevice() || !canPromptOnTerminal()) return undefined;
   const line = stdin.peek().replace(/\r$/, '');
   if (line !== '' && !isData(line)) return undefined;
+  // Beside a certificate, an empty password is refused.
+  if (line === '' && flags.string('cert') !== '') return askPasswordOnTerminal('Password: ');
   const client = new Client({ ...anonymous, requestTimeoutMs: flags.duration('command-timeout') });
-  // A context that keeps its login never falls back to the certificate.
-  const certifiedUser = flags.context?.keepsLogin === true ? '' : userFromTokenOrCert(anonymous);
-  const check = line === '' ? needsLogin(client, certifiedUser) : isWrongPassword(client, flags.string('user'), line);
+  const check = line === '' ? needsLogin(client) : isWrongPassword(client, flags.string('user'), line);
   return (await check.finally(() => client.close())) ? askPasswordOnTerminal('Password: ') : undefined;
 }
 
-async function needsLogin(client: Client, certifiedUser: string): Promise<boolean> {
+function needsLogin(client: Client): Promise<boolean> {
   const isRefusal = (error: unknown): boolean =>
     ['userEmpty', 'userNotFound', 'permissionDenied'].includes(findEtcdErrorName(error) ?? '');
-  if (!(await client.call(Auth.authStatus, {}).then(({ enabled }) => enabled, isRefusal))) return false;
-  if (certifiedUser === '') return true;
-  return client.call(Auth.userGet, { name: certifiedUser }).then(({ roles }) => roles.length === 0, isRefusal);
+  return client.call(Auth.authStatus, {}).then(({ enabled }) => enabled, isRefusal);
 }
 
 const isWrongPassword = (client: Client, name: string, password: string): Promise<boolean> =>

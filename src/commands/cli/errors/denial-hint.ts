@@ -1,11 +1,8 @@
 /** Says which permission a denied request lacks, by the server's own rules. */
-import { effectivePermissions } from '../../../api/role-permissions.ts';
 import { type Permission, Permission_Type as PermissionType } from '../../../api/gen/authpb.ts';
-import { Auth, KV, Lease, type MethodDef, Watch } from '../../../api/gen/methods.ts';
+import { KV, Lease, type MethodDef, Watch } from '../../../api/gen/methods.ts';
 import type { RaftRequest } from '../../../api/proposal.ts';
-import { RpcError } from '../../../api/status.ts';
 import { describeRange, isAllKeys, type KeyRange } from '../../../api/key-range-text.ts';
-import { prefixEnd } from '../../../base/bytes.ts';
 import { quote } from '../../../base/text/quote.ts';
 import { userFromTokenOrCert } from '../../../client/certified-user.ts';
 import { UserPermissions } from '../../../server/auth/permissions.ts';
@@ -15,14 +12,21 @@ import { findAuthRule } from '../../../server/auth/rpc-auth-rules.ts';
 import { connectHttp2 } from '../../../wire/client/http2-channel.ts';
 import type { Denial } from './denial.ts';
 import { type CommandPath, findTrait } from '../spec.ts';
+import { ignoreRpcError } from '../../../client/errors.ts';
+import { fetchGrants } from '../../../client/grants.ts';
+import { type MissingPermission, widenToQueue } from '../../../server/auth/missing-permissions.ts';
+import { prefixEnd } from '../../../base/bytes.ts';
 
 /** How long the error may wait for the user's permissions, ms. */
 const lookupMs = 2000;
 /** The number of keys or ranges that one list in a hint names. */
 const listedMax = 5;
 
+/** Their calls concern no keys. Older releases of etcd allow more of them only to root, such as `AuthStatus`. */
+const keylessServices = /^\/etcdserverpb\.(Auth|Cluster|Maintenance)\//;
+
 interface Needs {
-  readonly ranges: (KeyRange & { readonly write: boolean })[];
+  readonly ranges: MissingPermission[];
   /** Access to the keys of leases, which only the server knows, as text. */
   readonly leases: string[];
 }
@@ -31,32 +35,22 @@ export async function explainDenial(denial: Denial, command: CommandPath): Promi
   const user = denial.username ?? userFromTokenOrCert({ token: denial.token, tls: denial.options.tls });
   const who = user === '' ? 'this user' : `user ${quote(user)}`;
   const requirement = findAuthRule(denial.method)?.need;
-  if (requirement === 'admin' || requirement === 'own')
+  if (requirement === 'admin' || requirement === 'own' || keylessServices.test(denial.method.path))
     return `this command needs a user with the root role, which ${who} does not have`;
-  const grants = user === '' ? undefined : await fetchGrants(denial, user);
+  const grants = user === '' ? undefined : await lookUpGrants(denial, user);
   const needs = listNeeds(denial.method, denial.request);
-  const missing = describeMissing(
-    findTrait(command, 'permission') === 'queue' ? widenToQueue(needs) : needs,
-    grants ?? [],
-    command,
-  );
+  const ranges = findTrait(command, 'permission') === 'queue' ? needs.ranges.flatMap(listQueueNeeds) : needs.ranges;
+  const missing = describeMissing({ ...needs, ranges }, grants ?? [], command);
   return `${who} needs ${missing}${grants === undefined ? '' : `. The user has ${describeGrants(grants)}`}`;
 }
 
 /** Uses the denied call's own token, so that no login or prompt is needed. Undefined if the member does not tell. */
-async function fetchGrants({ target, options, token }: Denial, name: string): Promise<Permission[] | undefined> {
+function lookUpGrants({ target, options, token }: Denial, name: string): Promise<Permission[] | undefined> {
   const channel = connectHttp2(target, options);
   const call = { metadata: token === undefined ? undefined : { token }, signal: AbortSignal.timeout(lookupMs) };
-  try {
-    const { roles } = await channel.unary(Auth.userGet, { name }, call);
-    const found = await Promise.all(roles.map((role) => channel.unary(Auth.roleGet, { role }, call)));
-    return found.flatMap(({ perm }, i) => effectivePermissions(roles[i] ?? '', perm));
-  } catch (error) {
-    if (error instanceof RpcError) return undefined;
-    throw error;
-  } finally {
-    channel.close();
-  }
+  return fetchGrants({ call: (method, request) => channel.unary(method, request, call) }, name)
+    .catch(ignoreRpcError)
+    .finally(() => channel.close());
 }
 
 function listNeeds({ path }: MethodDef, request: unknown): Needs {
@@ -88,13 +82,11 @@ function listNeeds({ path }: MethodDef, request: unknown): Needs {
   return needs;
 }
 
-/** A waiter's key is `NAME/LEASE`, which differs each time. An observer only reads `NAME/`. */
-function widenToQueue({ ranges, leases }: Needs): Needs {
-  const widened = ranges.flatMap(({ key: own }) => {
-    const key = own.subarray(0, own.lastIndexOf('/'.charCodeAt(0)) + 1);
-    return [false, own.length > key.length].map((write) => ({ key, rangeEnd: prefixEnd(key), write }));
-  });
-  return { ranges: widened, leases };
+/** A waiter reads and writes all of its queue. An observer only reads it, beginning with the key `NAME/`. */
+function listQueueNeeds(own: MissingPermission): MissingPermission[] {
+  if (own.key.at(-1) === '/'.charCodeAt(0)) return [{ ...own, rangeEnd: prefixEnd(own.key) }];
+  const queue = widenToQueue(own, () => true);
+  return queue === own ? [own] : [false, true].map((write) => ({ ...queue, write }));
 }
 
 function describeMissing({ ranges, leases }: Needs, grants: readonly Permission[], command: CommandPath): string {

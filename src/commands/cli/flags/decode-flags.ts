@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { readLimitedFile } from '../../../host/platform/read-limited.ts';
 import { dirname, join } from 'node:path';
-import { detectUtf16Bom } from '../../../base/text/file-text.ts';
+import { decodeText } from '../../../base/text/file-text.ts';
 import type { DisplayDecoder, ValueDecoder } from '../../../decode/values.ts';
 import { badArgsError, CommandError, ExitCode } from '../../process/exit.ts';
 import { formatIoError } from '../../../base/text/io-error.ts';
@@ -18,6 +18,7 @@ export const decodeFlags = [
     value: 'FORM',
     usage: 'decode values: auto, kubernetes, json, yaml, msgpack, cbor, proto or text',
     tsetcdOnly: true,
+    isOutputFlag: true,
     complete: ['auto', 'kubernetes', 'json', 'yaml', 'msgpack', 'cbor', 'proto', 'text'],
   },
   {
@@ -26,6 +27,7 @@ export const decodeFlags = [
     value: 'FILE',
     usage: '.proto file that describes the values',
     tsetcdOnly: true,
+    isOutputFlag: true,
     complete: 'files',
   },
   {
@@ -34,6 +36,7 @@ export const decodeFlags = [
     value: 'DIR',
     usage: 'directories to search for imported .proto files, before that of --proto-file and the current one',
     tsetcdOnly: true,
+    isOutputFlag: true,
     complete: 'files',
   },
   {
@@ -42,14 +45,22 @@ export const decodeFlags = [
     value: 'NAME',
     usage: 'message type in the .proto file, if it defines several',
     tsetcdOnly: true,
+    isOutputFlag: true,
   },
 ] as const satisfies readonly FlagSpec[];
 export type DecodeFlags = FlagsOf<typeof decodeFlags>;
 
-function readSchemaFile(file: string): string {
-  const bytes = readLimitedFile(file);
-  return new TextDecoder(detectUtf16Bom(bytes) ?? 'utf-8').decode(bytes);
+/** For `put` and `del`, which print a value only with `--prev-kv`. @throws CommandError */
+export function checkDecodingUsed(flags: ParsedFlags<DecodeFlags & { 'prev-kv': 'bool' }>): void {
+  const given = decodeFlags.find(({ name }) => flags.given(name));
+  if (given !== undefined && !flags.bool('prev-kv'))
+    throw badArgsError(
+      `nothing was written: --${given.name} only decodes the old value that --prev-kv prints, and encodes nothing. Leave it out, or add --prev-kv`,
+      'unusedFlag',
+    );
 }
+
+const readSchemaFile = (file: string): string => decodeText(readLimitedFile(file), file);
 
 /** A missing import is not an error, since many imports only declare options. */
 function readImportedSchema(name: string, directories: readonly string[]): string | undefined {
@@ -92,7 +103,9 @@ export async function valueDecoderFromFlags(
   const file = flags.string('proto-file');
   const form = flags.string('decode') || 'proto';
   if (form === 'proto' && file === '') throw badArgsError('--proto-file is needed to decode protobuf');
-  if (form !== 'proto' && file !== '') throw badArgsError(`--proto-file requires --decode=proto, not ${form}`);
+  const protoFlag = decodeFlags.find(({ name }) => name !== 'decode' && flags.given(name));
+  if (form !== 'proto' && protoFlag !== undefined)
+    throw badArgsError(`--${protoFlag.name} requires --decode=proto, not ${form}`);
   // Import the error class from the same module as the decoder. In the bundled build, another module could have its own
   // copy of the class, which would break `instanceof`.
   const { createValueDecoder, valueFormats, isValueFormat, ProtoSchemaError } =

@@ -13,8 +13,9 @@ export const outputFlags = [
     name: 'columns',
     type: 'strings',
     value: 'LIST',
-    usage: 'columns to print: key, value, version, createRevision, modRevision, lease, size; also with -w csv or grid',
+    usage: 'columns to print: key, value, version, createRevision, modRevision, lease, size; also with -w csv or table',
     tsetcdOnly: true,
+    isOutputFlag: true,
     complete: ['key', 'value', 'version', 'createRevision', 'modRevision', 'lease', 'size'],
   },
   {
@@ -24,6 +25,7 @@ export const outputFlags = [
     usage:
       'kubectl-style JSONPath to apply to the JSON response: {.kvs[*].key}, {range .kvs[*]}…{end}, [?(@.version>1)]; every command accepts -w jsonpath=EXPR',
     tsetcdOnly: true,
+    isOutputFlag: true,
   },
   {
     name: 'template',
@@ -32,6 +34,7 @@ export const outputFlags = [
     usage:
       'Go template to apply to the JSON response: {{range .kvs}}{{.key}}{{end}}, if, with, variables, printf, json and others; every command accepts -w template=TEXT',
     tsetcdOnly: true,
+    isOutputFlag: true,
   },
 ] as const satisfies readonly FlagSpec[];
 

@@ -1,4 +1,5 @@
 /** Decides what Tab does to a line. */
+import { displayWidth } from '../../../base/text/display-width.ts';
 import { quoteWord } from './words.ts';
 
 export interface EditedLine {
@@ -62,8 +63,3 @@ export function formatChoices({ word, choices, kind }: WordChoices, columns: num
   );
   return cells.join('') + (choices.length > listedMax ? '… and more: type the next letters\n' : '');
 }
-
-/** East Asian characters and emoji take two columns. */
-export const displayWidth = (text: string): number =>
-  [...text.replace(/\p{M}/gu, '').replace(/[\u2e80-\ua4cf\uac00-\ud7a3\uff01-\uff60\p{sc=Han}\p{EPres}]/gu, '  ')]
-    .length;

@@ -1,8 +1,8 @@
 /** Says after Ctrl-C where a long command stopped, and how to continue. */
 import { fstatSync } from 'node:fs';
-import { isatty } from 'node:tty';
 import { formatDuration } from '../../../base/duration.ts';
 import type { ProgressIndicator } from '../../../ops/reporter.ts';
+import { isTerminal } from '../../process/caller.ts';
 import { observeOutput, writeStderr } from '../../process/output.ts';
 import { reportInterrupt } from '../../process/signals.ts';
 import type { LongWork } from '../command-tree.ts';
@@ -61,7 +61,7 @@ export class LongWorkMonitor implements ProgressMonitor {
     // A handler cannot run during a long write or a synchronous child process, and does not apply to a prompt.
     this.#releaseInterrupt();
     // The reader of a pipe, such as a pager, may now use the terminal.
-    if (endsLine && isatty(fd)) this.#awaitSilence();
+    if (endsLine && isTerminal(fd)) this.#awaitSilence();
   }
 
   #awaitSilence(): void {

@@ -3,11 +3,11 @@
  * etcdctl or etcdutl.
  */
 import { fstatSync } from 'node:fs';
-import { isatty } from 'node:tty';
 import { humanBytes } from '../../../base/text/human-bytes.ts';
 import { formatDuration } from '../../../base/duration.ts';
 import { escapeTextForTerminal } from '../../../base/text/quote.ts';
 import { readProcessEntry } from '../../../host/platform/process-table.ts';
+import { isTerminal } from '../../process/caller.ts';
 import { shouldUseColor } from './colors.ts';
 import type { CommandInvocation } from '../invocation.ts';
 import type { ProgressIndicator } from '../../../ops/reporter.ts';
@@ -41,7 +41,7 @@ export async function startProgressIndicator(
 
 /** Whether a line could erase the question of a pipe's reader, or end up in JSON that is captured through the terminal. */
 function isTerminalShared(inv: CommandInvocation): boolean {
-  if (isatty(1)) return inv.printsJson;
+  if (isTerminal(1)) return inv.printsJson;
   const output = fstatSync(1);
   return output.isFIFO() || output.isSocket();
 }
@@ -55,7 +55,13 @@ async function createProgressLine(
   const { env } = inv.program;
   // Some programs create a terminal without a size. The progress line cannot be redrawn there, and
   // would be printed again and again.
-  if (!inv.isTsetcd || !isatty(2) || env['TERM'] === 'dumb' || env['CI'] !== undefined || !(process.stderr.columns > 0))
+  if (
+    !inv.isTsetcd ||
+    !isTerminal(2) ||
+    env['TERM'] === 'dumb' ||
+    env['CI'] !== undefined ||
+    !(process.stderr.columns > 0)
+  )
     return silent;
   if (isTerminalShared(inv)) return silent;
   const { default: ora } = await import('ora');
@@ -75,14 +81,14 @@ async function createProgressLine(
   /** Whether the cursor is behind a prompt or other unfinished line, which a redraw would erase. */
   let isLineInUse = false;
   const stopObserving = observeOutput((fd, endsLine) => {
-    if (!isatty(fd)) return;
+    if (!isTerminal(fd)) return;
     isLineInUse = !endsLine;
     if (spinner.isSpinning) spinner.stop();
   });
   const show = (): void => {
     if (isLineInUse) return;
     // The shell of a background job shows its prompt.
-    if (process.stderr.isTTY && readProcessEntry('self')?.isBackground === true)
+    if (isTerminal(2) && readProcessEntry('self')?.isBackground === true)
       return void (spinner.isSpinning && spinner.stop());
     // Draw here, since no timer runs during synchronous work.
     if (spinner.isSpinning) spinner.render();

@@ -1,11 +1,11 @@
 /** Samples and shows the metrics, once or until the user quits. */
-import { isatty } from 'node:tty';
 import { isUtf8 } from 'node:buffer';
 import { utf8Text } from '../../../base/bytes.ts';
 import type { Timer } from '../../../base/clock.ts';
 import type { Watcher } from '../../../client/watcher.ts';
 import type { CommandInvocation } from '../../cli/invocation.ts';
 import { fetchOwnRanges } from '../../cli/own-ranges.ts';
+import { isTerminal } from '../../process/caller.ts';
 import { writeStdout } from '../../process/output.ts';
 import { createStopSignal } from '../../process/signals.ts';
 import { parseOptionalPrefix } from '../../cli/flags/prefix-argument.ts';
@@ -76,12 +76,13 @@ export async function runTop(
   );
   try {
     await readings.next();
-    const isGrouped = isatty(1) && !inv.flags.given('write-out');
+    const isGrouped = isTerminal(1) && !inv.flags.given('write-out');
     const prefix = parseOptionalPrefix(inv.flags.string('prefix'));
-    const own = inv.flags.given('prefix') ? undefined : await fetchOwnRanges(inv, probeTimeoutMs);
+    const own = inv.flags.given('prefix') ? undefined : await fetchOwnRanges(inv);
     const watchers = own?.map(({ key, rangeEnd }) => client.watch(key, { end: rangeEnd }));
     const changing = new ChangeCounter(watchers ?? [client.watch(prefix, { prefix: true })], isGrouped);
-    if (isatty(1) && !inv.flags.bool('once') && !options.json) return await runLiveView(readings, changing, options);
+    if (isTerminal(1) && !inv.flags.bool('once') && !options.json)
+      return await runLiveView(readings, changing, options);
     await inv.scope.race(sleep(processClock, options.intervalMs));
     const shown = { load: await readings.next(), changes: changing.seen() };
     writeStdout(

@@ -12,7 +12,13 @@ export const historyFlags = withBackupFlags([
   },
   { name: 'deletions', type: 'bool', usage: 'show only deletions' },
   { name: 'prefix', type: 'bool', usage: 'show the changes of all keys with the given prefix' },
-  { name: 'since', type: 'string', value: 'TIME', usage: 'show only changes since this time, such as 1h or 14:30' },
+  {
+    name: 'since',
+    type: 'string',
+    value: 'TIME',
+    isQuantity: true,
+    usage: 'show only changes since this time, such as 1h or 14:30',
+  },
   { name: 'from-rev', type: 'int', usage: 'start at this revision' },
   { name: 'limit', type: 'int', usage: 'show only this many of the newest changes; 0 shows all' },
   {

@@ -3,10 +3,11 @@ import { formatPaddedHexId } from '../../../base/text/hex-id.ts';
 import { argumentToBytes, quoteIfUnprintable } from '../../../base/text/quote.ts';
 import type { KeyValue } from '../../../api/gen/mvccpb.ts';
 import type { HistoryEntry } from '../../../bulk/history/entries.ts';
+import { formatChangeJson } from '../../kv/change-json.ts';
 import { formatIsoTime } from '../../kv/revision-info.ts';
 import type { PrintableChange } from '../../printers/changes.ts';
 import { formatDecodedLine } from '../../printers/decoded.ts';
-import { formatMessageJson, type JsonStyle } from '../../printers/json.ts';
+import type { JsonStyle } from '../../printers/json.ts';
 import type { PrintOptions } from '../../printers/print-options.ts';
 
 export const formatLeaseSuffix = ({ lease }: KeyValue): string =>
@@ -22,10 +23,8 @@ export function valueText(value: Uint8Array, { decode }: PrintOptions): string {
 export function asChange({ kv, deleted, written }: HistoryEntry, style: JsonStyle, hasTimes: boolean): PrintableChange {
   const type = deleted ? 'DELETE' : 'PUT';
   const time = written?.time === undefined ? '' : formatIsoTime(written.time);
-  const more =
-    written === undefined ? '' : `${time === '' ? '' : `,"time":"${time}"`},"user":${JSON.stringify(written.user)}`;
   return {
-    json: () => `{"type":"${type}","kv":${formatMessageJson('mvccpb.KeyValue', kv, style)}${more}}`,
+    json: () => formatChangeJson({ kv, deleted, written }, style),
     rows: [{ cells: hasTimes ? [type, time, written?.user ?? ''] : [type], kv }],
   };
 }

@@ -1,9 +1,14 @@
 /** Finds out whether an undo needs `--include-leased`. The history does not show the lease of a replaced version. */
+import type { DeletionRun } from '../../../bulk/history/entries.ts';
 import { isLockKey } from '../../../bulk/lock-key.ts';
 import { BatchedKeyReader, findEtcdErrorName } from '../../../bulk/txn-splitter.ts';
 import type { KeyRange } from '../../../client/pages.ts';
 import type { CommandInvocation } from '../../cli/invocation.ts';
 import { readRangeInParts } from '../../kv/range-parts.ts';
+
+/** A single deletion always gets the flag, since it may be too large to read for a hint. */
+export const needsLeasedKeys = async (inv: CommandInvocation, range: KeyRange, run: DeletionRun): Promise<boolean> =>
+  (run.from === run.to && !run.isMove) || run.hasLeases === true || replacedLeasedKey(inv, range, run);
 
 /**
  * Whether the revisions `[from, to]` deleted or overwrote a key of the range that had a lease, and is no lock's.

@@ -10,10 +10,10 @@ import { appendSlash, endsInWord } from '../../../bulk/prefix-checks.ts';
 import { formatFollowUpCommand } from '../../cli/connection/follow-up-command.ts';
 import type { CommandInvocation } from '../../cli/invocation.ts';
 import { prefixRange } from '../../kv/key-range.ts';
-import { formatUndoCommand, laterDeletionsNote } from '../../kv/undo-command.ts';
+import { formatRevertCommand } from '../../kv/undo-command.ts';
 import { findRpcErrorCause } from '../../../bulk/txn-splitter.ts';
 import { WatchCanceledError } from '../../../client/errors.ts';
-import { replacedLeasedKey } from './leased-undo.ts';
+import { needsLeasedKeys } from './leased-undo.ts';
 
 /** `app` probably means `app/`, and not also `apple`. */
 export const guessPrefix = (name: Uint8Array): Uint8Array => (endsInWord(name) ? appendSlash(name) : name);
@@ -54,7 +54,7 @@ export async function adviseIfPrefix(inv: CommandInvocation, name: Uint8Array): 
   revisions.endRevision();
   const run = deletions.largest;
   if (run?.to !== lastRevision) return isPrefix ? advisePrefixHistory(inv, prefix) : undefined;
-  const hasLeases = run.from < run.to && (await replacedLeasedKey(inv, range, run));
-  const rollback = formatUndoCommand(inv, { kind: 'deletedKeys', prefix, revision: run.from, hasLeases });
-  return `${advisePrefixHistory(inv, prefix)}. To restore the last ${pluralizeCount(run.keys, 'deleted key')}, ${laterDeletionsNote}: \`${rollback}\``;
+  const hasLeases = await needsLeasedKeys(inv, range, run);
+  const rollback = formatRevertCommand(inv, { prefixes: [prefix], hasLeases }, { first: run.from, last: run.to });
+  return `${advisePrefixHistory(inv, prefix)}. To restore the last ${pluralizeCount(run.keys, 'deleted key')}: \`${rollback}\``;
 }

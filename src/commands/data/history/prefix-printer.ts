@@ -11,16 +11,24 @@ import { formatIsoTime } from '../../kv/revision-info.ts';
 import { changeJsonStyle, createChangeSink, usesDefaultFormat } from '../../printers/changes.ts';
 import type { PrintOptions } from '../../printers/print-options.ts';
 import type { Printer } from '../../printers/printer.ts';
+import { isTerminal } from '../../process/caller.ts';
 import { writeStderr, writeStdout } from '../../process/output.ts';
 import type { HistoryFlags } from './flags.ts';
-import { replacedLeasedKey } from './leased-undo.ts';
+import { needsLeasedKeys } from './leased-undo.ts';
 import { prefixRange } from '../../kv/key-range.ts';
 import { asChange, formatLeaseSuffix, valueText } from './format.ts';
-import { formatUndoCommand, laterDeletionsNote, type UndoneChange } from '../../kv/undo-command.ts';
+import {
+  formatRevertCommand,
+  formatRevertFlag,
+  formatRollbackCommand,
+  laterDeletionsNote,
+} from '../../kv/undo-command.ts';
 
 /** On a terminal, longer values are cut. */
 const shownValueCharsMax = 60;
 const headings = ['REVISION', 'TIME', 'USER', 'CHANGE', 'KEY AND VALUE'];
+
+type UndoKind = 'deletedKey' | 'deletedKeys' | 'writes';
 
 export interface EntryPrinter {
   /** Whether large revisions are to be summarized. */
@@ -55,14 +63,15 @@ const formatRevisions = (from: number, to: number): string =>
   from === to ? `revision ${from}` : `revisions ${from} to ${to}`;
 
 class TextPrinter implements EntryPrinter {
-  readonly summarizes = process.stdout.isTTY === true;
+  readonly summarizes = isTerminal(1);
   readonly #inv: CommandInvocation<HistoryFlags>;
   readonly #options: PrintOptions;
   readonly #prefix: Uint8Array;
   readonly #deletions = new DeletionOperations();
   /** Columns only grow, since earlier lines are already printed. */
   #widths: number[] | undefined;
-  readonly #printedUndos = new Set<UndoneChange['kind']>();
+  /** The kinds of the printed undos that are no reverts, and so also affect later changes. */
+  readonly #printedUndos = new Set<UndoKind>();
 
   constructor(inv: CommandInvocation<HistoryFlags>, options: PrintOptions, prefix: Uint8Array) {
     this.#inv = inv;
@@ -88,7 +97,7 @@ class TextPrinter implements EntryPrinter {
   }
 
   async end(): Promise<void> {
-    if (process.stderr.isTTY !== true) return;
+    if (!isTerminal(2)) return;
     if (this.#widths === undefined) writeStderr('no changes found\n');
     const largest = this.#deletions.finish();
     if (largest !== undefined) await this.#printLargest(largest);
@@ -101,31 +110,43 @@ class TextPrinter implements EntryPrinter {
   }
 
   async #printLargest({ operation, run }: LargestDeletion): Promise<void> {
-    const { from, to, keys, prefix, isMove } = operation;
+    const { from, to, keys, prefix } = operation;
+    // A revert would also undo the puts of those revisions, which only belong to the deletion in a rename.
+    const revertsRun = this.#canRevert && !run.hasPuts;
+    const reverts = this.#canRevert && (!operation.hasPuts || operation.isMove);
     // If one operation deleted most of the keys, the rest are probably another client's, so only its undo is a command.
     const isLoop = run.keys >= 2 * keys;
     if (isLoop)
       writeStderr(
         `hint: ${run.keys} keys were deleted at about the same time (${formatRevisions(run.from, run.to)}), by one client or several. ` +
-          `To restore them all:\n  ${this.#formatUndo('deletedKeys', run.prefix, run.from, await this.#deletedLeasedKey(run))}\n`,
+          `To restore them all:\n  ${this.#formatUndo('deletedKeys', run.prefix, run, await this.#needsLeasedKeys(run, revertsRun), revertsRun)}\n`,
       );
-    const kind = keys === 1 ? 'deletedKey' : isMove && !this.#inv.flags.given('from') ? 'writes' : 'deletedKeys';
-    const hasLeases = (kind === 'writes' && operation.hasLeases === true) || (await this.#deletedLeasedKey(operation));
+    const hasLeases = await this.#needsLeasedKeys(operation, reverts);
     const count = isLoop ? `only ${keys} of those keys` : pluralizeCount(keys, 'key');
     writeStderr(
-      `hint: to undo the largest deletion shown (${count}, ${formatRevisions(from, to)}):\n  ${this.#formatUndo(kind, prefix, from, hasLeases)}\n`,
+      `hint: to undo the largest deletion shown (${count}, ${formatRevisions(from, to)}):\n  ${this.#formatUndo(keys === 1 ? 'deletedKey' : 'deletedKeys', prefix, operation, hasLeases, reverts)}\n`,
     );
     if (isLoop || run.keys === keys) return;
+    const flag = revertsRun
+      ? formatRevertFlag({ first: run.from, last: run.to })
+      : `--to=${run.from - 1}${reverts ? ' --skip-existing' : ''}`;
     writeStderr(
       `hint: that leaves out ${pluralizeCount(run.keys - keys, 'key')} that another client may have deleted at about the same time. ` +
-        `To restore all, use the prefix ${quote(formatPrefix(bytesToArgument(this.#limitPrefix(run.prefix))))} and --to=${run.from - 1}${(await this.#deletedLeasedKey(run)) ? ' --include-leased' : ''}\n`,
+        `To restore all, use the prefix ${quote(formatPrefix(bytesToArgument(this.#limitPrefix(run.prefix))))} and ${flag}${(await this.#needsLeasedKeys(run, revertsRun)) ? ' --include-leased' : ''}\n`,
     );
   }
 
-  /** The leased keys of a single deletion return without `--include-leased`. */
-  async #deletedLeasedKey(run: DeletionRun): Promise<boolean> {
-    if (this.#inv.flags.given('from') || (run.from === run.to && !run.isMove)) return false;
-    return replacedLeasedKey(this.#inv, prefixRange(this.#limitPrefix(run.prefix)), run);
+  /** A revert needs the cluster's own history. */
+  get #canRevert(): boolean {
+    return !this.#inv.flags.given('from');
+  }
+
+  async #needsLeasedKeys(run: DeletionRun, reverts: boolean): Promise<boolean> {
+    // A backup cannot show which of the deleted keys have a lease that is still alive.
+    if (!this.#canRevert) return true;
+    // A rollback recreates the keys of the one revision after its target with their leases anyway.
+    if (!reverts && run.from === run.to) return false;
+    return needsLeasedKeys(this.#inv, prefixRange(this.#limitPrefix(run.prefix)), run);
   }
 
   #describe({ kv, deleted, summary, counts: all }: HistoryEntry): [change: string, details: string] {
@@ -145,20 +166,25 @@ class TextPrinter implements EntryPrinter {
     const undo =
       writes + summary.deleted === 0
         ? ''
-        : `\n  undo: ${this.#formatUndo(writes > 0 ? 'writes' : 'deletedKeys', summary.prefix, kv.modRevision, writes > 0 && all?.hasLeases)}`;
+        : `\n  undo: ${this.#formatUndo(writes > 0 ? 'writes' : 'deletedKeys', summary.prefix, { from: kv.modRevision, to: kv.modRevision }, writes === 0 || all?.hasLeases === true)}`;
     return [summary.deleted === 0 ? 'put' : kinds.length === 1 ? 'delete' : 'txn', `${counts}${where}${undo}`];
   }
 
-  #formatUndo(kind: UndoneChange['kind'], common: Uint8Array, revision: number, hasLeases?: boolean): string {
+  #formatUndo(
+    kind: UndoKind,
+    common: Uint8Array,
+    { from: first, to: last }: Pick<DeletionRun, 'from' | 'to'>,
+    hasLeases: boolean,
+    reverts = this.#canRevert,
+  ): string {
+    const inv = this.#inv;
+    const change = { prefixes: [this.#limitPrefix(common)], one: kind === 'deletedKey', hasLeases };
+    if (reverts) return formatRevertCommand(inv, change, { first, last });
     this.#printedUndos.add(kind);
-    const prefix = this.#limitPrefix(common);
-    return formatUndoCommand(this.#inv, {
-      kind,
-      prefix,
-      revision,
-      // A backup cannot show which of the deleted keys have a lease that is still alive.
-      hasLeases: hasLeases === true || (kind !== 'writes' && this.#inv.flags.given('from')),
-      backupFlags: repeatBackupFlags(this.#inv),
+    return formatRollbackCommand(inv, change, {
+      first,
+      skipExisting: kind !== 'writes',
+      backupFlags: repeatBackupFlags(inv),
     });
   }
 

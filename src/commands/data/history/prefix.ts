@@ -85,7 +85,7 @@ async function printFromCluster({ inv, prefix, printer, buffer }: PrefixHistory)
     const keys = new Map(entries.map(({ kv }) => [kv.modRevision, kv.key]));
     const known = await times.lookUp((revision) => keys.get(revision) ?? range.key, [...keys.keys()]);
     for (const { kv, summary, counts } of entries) {
-      // The undo of a mere deletion returns leased keys anyway.
+      // The undo of a mere deletion always includes leased keys.
       if (summary?.replaced === undefined || counts === undefined || summary.created + summary.changed === 0) continue;
       const replaced = {
         key: summary.replaced.lowest,

@@ -1,12 +1,12 @@
 /** A dialog that applies exactly the plan that it shows, and reports the progress and the skipped keys. */
 import type { ComponentChildren, JSX } from 'preact';
-import type { BatchPlan, BatchProgressMessage, KeyBatchJobSummary, KeyBatchOperation } from '../../protocol.ts';
+import type { BatchPlan, KeyBatchJobSummary, KeyBatchOperation } from '../../protocol.ts';
 import { useNavigationGuard } from '../route.ts';
-import { Dialog, ErrorNotice } from '../components.tsx';
+import { Dialog } from '../components.tsx';
 import { Form, FormFooter } from '../controls.tsx';
 import { t } from '../texts.ts';
-import { formatBatchProgress, useBatchRunner } from './batch.ts';
-import { SkippedKeys } from './key-name-list.tsx';
+import { findUndoableJob, formatBatchProgress, isFullSuccess, useBatchDialog } from './batch.ts';
+import { JobOutcomeNotice } from './job-outcome.tsx';
 
 export interface PlannedBatch {
   readonly batch: KeyBatchOperation;
@@ -22,7 +22,6 @@ export interface BatchDialogProps {
   readonly planned: PlannedBatch | undefined;
   /** What the button does while there is no plan. */
   readonly onPlan?: () => void;
-  readonly skippedText: (keys: number) => string;
   /** Renders the dialog's content. In the phase `begun`, keys may already have been changed. */
   readonly children: (phase: 'ready' | 'begun' | 'over') => ComponentChildren;
   /** `job` is undefined if nothing was written. */
@@ -30,32 +29,28 @@ export interface BatchDialogProps {
 }
 
 export function BatchDialog({ planned, onClose, ...props }: BatchDialogProps): JSX.Element {
-  const { id, state, error, busy, begun, run } = useBatchRunner();
+  const { progress, busy, report, run, stop } = useBatchDialog();
+  const begun = busy || (report !== undefined && report.job.state !== 'planned');
   // Block navigation once the batch has started, since closing its dialog would stop it halfway.
   useNavigationGuard(() => begun);
-  const isOver = state?.end === true;
-  const summarize = (last: BatchProgressMessage | undefined): KeyBatchJobSummary | undefined => {
-    const { done = 0, end = false } = last ?? {};
-    if (planned === undefined || (end && done === 0)) return undefined;
-    return { id, batch: planned.batch, revision: planned.plan.revision, done, state: end ? 'done' : 'interrupted' };
-  };
-  const close = (): void => onClose(begun ? summarize(state) : undefined);
+  const isOver = !busy && begun && report?.outcome.canFinish === false;
+  const close = (): void => (busy ? stop() : onClose(findUndoableJob(report)));
   const submit = async (): Promise<void> => {
     if (planned === undefined) return props.onPlan?.();
-    const last = await run({ batch: planned.batch, revision: planned.plan.revision });
-    if (last?.lost === 0) onClose(summarize(last));
+    const next = await run({ batch: planned.batch, revision: planned.plan.revision });
+    const wasStopped = !next.run.isComplete && next.run.error === undefined;
+    if (wasStopped || isFullSuccess(next)) onClose(findUndoableJob(next));
   };
-  const progress = formatBatchProgress(state, t.batch.progress(state?.done ?? 0, planned?.plan.total ?? 0));
+  const counted = formatBatchProgress(progress, t.batch.progress(progress?.done ?? 0, planned?.plan.total ?? 0));
   return (
     <Dialog title={props.title} wide={props.wide === true} onClose={close}>
       <Form onSubmit={submit}>
         {props.children(isOver ? 'over' : begun ? 'begun' : 'ready')}
-        <ErrorNotice error={error} compacted={t.batch.compacted} />
-        <SkippedKeys state={state} text={props.skippedText} />
+        {!busy && <JobOutcomeNotice outcome={report?.outcome} />}
         <FormFooter
-          close={busy ? t.batch.stop : isOver ? t.close : t.cancel}
+          close={busy ? t.batch.stop : begun ? t.close : t.cancel}
           onClose={close}
-          submit={isOver ? undefined : busy ? progress : props.button}
+          submit={isOver ? undefined : busy ? counted : begun ? t.batch.resume : props.button}
           danger={props.danger}
           disabled={props.disabled || busy || planned?.plan.total === 0}
         />

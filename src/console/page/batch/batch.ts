@@ -1,15 +1,24 @@
 /** Runs a planned change of many keys on the server, and follows its progress. */
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { ConsoleParams, BatchProgressMessage, KeyBatchJobSummary, RunningBatch } from '../../protocol.ts';
+import { resultAfterRun } from '../../job-result.ts';
+import type {
+  ConsoleParams,
+  BatchProgressMessage,
+  JobResult,
+  JsonBytes,
+  KeyBatchJobSummary,
+  RunningBatch,
+} from '../../protocol.ts';
 import type { ChangeFeedClient } from '../feed.ts';
 import { useLatest } from '../listeners.ts';
 import { useUnloadWarning } from '../route.ts';
 import { callConsoleApi, streamConsoleApi } from '../api-client.ts';
 import { t } from '../texts.ts';
 import { ConsoleRequestError } from '../request-error.ts';
+import { describeJob, type FinishedRun, type JobOutcome } from './job-outcome.tsx';
 
 /**
- * How long a batch (a change of many keys) still counts as this page's own after its request has ended, ms. If it is
+ * How long a batch (a change of many keys) still counts as this page's own after its connection was lost, ms. If it is
  * still running after that, it is shown like a batch from another tab.
  */
 const lostMs = 3_000;
@@ -18,7 +27,7 @@ const lostMs = 3_000;
  * stop it.
  */
 const briefMs = 1_000;
-/** The batches that this page is tracking, or tracked until recently. */
+/** The batches that this page is tracking, or knows to have ended. A busy feed reports that end much later. */
 const trackedBatches = new Set<string>();
 
 /** Returns the running batches that no component of this page is tracking. */
@@ -60,14 +69,14 @@ export function forgetShownBatches(): void {
 /** Pause before the server is asked again after a failure, ms. */
 const retryMs = 5_000;
 
-/**
- * Records that a batch's dialog has closed. If the batch was interrupted, the page then shows it in a notification bar.
- */
-export function markBatchDialogClosed(id: string): void {
-  if (shownBatches.delete(id)) dispatchEvent(new Event(batchHiddenEvent));
+/** Runs the batch of a dialog. While the dialog is open, no bar shows that batch. */
+export function useBatchDialog(): BatchRunner {
+  const runner = useBatchRunner({ state: 'planned', done: 0 });
+  useEffect(() => () => void (shownBatches.delete(runner.id) && dispatchEvent(new Event(batchHiddenEvent))), []);
+  return runner;
 }
 
-/** Calls `onChanges` with this user's interrupted batches that this page does not already show. Asks again when `round` changes. */
+/** Calls `onChanges` with this user's interrupted batches that no dialog shows. Asks again when `round` changes. */
 export function useInterruptedBatches(
   feed: ChangeFeedClient,
   round: number,
@@ -109,26 +118,32 @@ export const formatBatchProgress = (state: BatchProgressMessage | undefined, pro
 const newId = (): string =>
   Array.from(crypto.getRandomValues(new Uint8Array(12)), (byte) => byte.toString(16).padStart(2, '0')).join('');
 
+export interface BatchReport {
+  /** The job with its result. */
+  readonly job: KeyBatchJobSummary;
+  readonly run: FinishedRun;
+  readonly outcome: JobOutcome;
+}
+
 export interface BatchRunner {
   /** Identifies the batch on the server. */
   readonly id: string;
-  /** The latest progress report, with the skipped keys of all reports so far; undefined before the batch starts. */
-  readonly state: BatchProgressMessage | undefined;
-  readonly error: Error | undefined;
+  /** The latest progress message of the current run. */
+  readonly progress: BatchProgressMessage | undefined;
   readonly busy: boolean;
-  /** Whether the batch may have changed keys. Can be true before the server has responded. */
-  readonly begun: boolean;
-  /** Runs the batch. Resolves to its final progress report, or to undefined if it failed or was stopped. */
-  readonly run: (change: ConsoleParams<'carryOut'>) => Promise<BatchProgressMessage | undefined>;
-  /** Interrupts the batch. A few more keys may have been changed than `state` reports. */
+  /** What the runs so far have come to; undefined until the first has ended. */
+  readonly report: BatchReport | undefined;
+  /** Runs the batch. Also resolves if it has failed or was stopped. */
+  readonly run: (change: ConsoleParams<'carryOut'>) => Promise<BatchReport>;
+  /** Interrupts the batch. */
   readonly stop: () => void;
 }
 
-export function useBatchRunner(): BatchRunner {
-  const [state, setState] = useState<BatchProgressMessage>();
-  const [error, setError] = useState<Error>();
+/** @param initial  the job's result before the first run */
+export function useBatchRunner(initial: JobResult): BatchRunner {
+  const [progress, setProgress] = useState<BatchProgressMessage>();
+  const [report, setReport] = useState<BatchReport>();
   const [busy, setBusy] = useState(false);
-  const [begun, setBegun] = useState(false);
   const stopper = useRef(new AbortController());
   const [id] = useState(newId);
   const running = useRef(false);
@@ -137,13 +152,16 @@ export function useBatchRunner(): BatchRunner {
     if (!running.current) return;
     stopper.current.abort();
     // Stop explicitly: if the connection dropped silently, the server does not notice that it was closed.
-    callConsoleApi('stop', { id }).catch(() => undefined);
+    callConsoleApi('stop', { id }).then(
+      () => clearTimeout(release.current),
+      () => undefined,
+    );
   };
   // Stop the batch when its dialog closes. Otherwise it would continue with no visible progress, and could run at the
   // same time as its own undo.
   useEffect(() => stop, []);
   useUnloadWarning(() => busy);
-  const run = async (change: ConsoleParams<'carryOut'>): Promise<BatchProgressMessage | undefined> => {
+  const run = async (change: ConsoleParams<'carryOut'>): Promise<BatchReport> => {
     const { signal } = (stopper.current = new AbortController());
     // Lets `stop` take effect immediately, even while the request is waiting for another tab's token.
     const stopped = new Promise<never>((_, reject) =>
@@ -154,36 +172,44 @@ export function useBatchRunner(): BatchRunner {
     shownBatches.add(id);
     running.current = true;
     setBusy(true);
-    setBegun(true);
-    setError(undefined);
-    if (change.back === true) setState(undefined);
+    setProgress(undefined);
     let last: BatchProgressMessage | undefined;
+    const skippedKeys: JsonBytes[] = [];
     const note = (line: BatchProgressMessage): void => {
       if (signal.aborted) return;
-      if (line.waits === true) {
-        setState(line);
-        return;
-      }
-      const before = last?.lostKeys ?? [];
-      last = { ...line, lostKeys: line.lostKeys.length === 0 ? before : [...before, ...line.lostKeys] };
-      setState(last);
+      skippedKeys.push(...line.lostKeys);
+      setProgress((last = line));
     };
-    try {
-      await Promise.race([streamConsoleApi('carryOut', { ...change, id }, signal, note), stopped]);
-      return last;
-    } catch (problem) {
-      if (signal.aborted) return undefined;
-      setError(problem as Error);
-      // A rejection without any progress line means that nothing was written, since the server reports progress before
-      // an error.
-      const isRefused = problem instanceof ConsoleRequestError && problem.reason !== undefined;
-      if (last === undefined && isRefused) setBegun(begun);
-      return undefined;
-    } finally {
-      release.current = setTimeout(() => trackedBatches.delete(id), lostMs);
-      running.current = false;
-      setBusy(false);
-    }
+    let error: Error | undefined;
+    await Promise.race([streamConsoleApi('carryOut', { ...change, id }, signal, note), stopped]).catch(
+      (problem: Error) => {
+        if (!signal.aborted) error = problem;
+      },
+    );
+    const { done = 0, lost = 0, unsure = 0, end = false } = last ?? {};
+    // The server reports its progress before an error. Without its last word, the batch may even be running still.
+    const isKnown = end || (error instanceof ConsoleRequestError && !error.mayBeDone);
+    if (!isKnown) release.current = setTimeout(() => trackedBatches.delete(id), lostMs);
+    const counts = { done, unsure: isKnown ? unsure : Infinity, skipped: lost };
+    const finished = { ...counts, isUndo: change.back === true, isComplete: end, skippedKeys, error };
+    const result = resultAfterRun(report?.job ?? initial, finished);
+    const { batch, revision } = change;
+    const next = {
+      job: { id, batch, revision, ...result },
+      run: finished,
+      outcome: describeJob(batch.what, result, finished),
+    };
+    running.current = false;
+    setReport(next);
+    setBusy(false);
+    return next;
   };
-  return { id, state, error, busy, begun, run, stop };
+  return { id, progress, busy, report, run, stop };
 }
+
+/** Whether a run has done all that it should, so that its dialog has nothing to add. */
+export const isFullSuccess = ({ run }: BatchReport): boolean => run.isComplete && run.skipped === 0;
+
+/** Returns the job if it may have changed keys that are not restored yet. */
+export const findUndoableJob = (report: BatchReport | undefined): KeyBatchJobSummary | undefined =>
+  report?.outcome.canUndo === true && report.job.done + (report.job.unsure ?? 0) > 0 ? report.job : undefined;

@@ -1,12 +1,12 @@
 /** Copies or renames a key, or all keys with a prefix. */
 import type { JSX } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import { parsePrefix } from '../../../base/text/prefix.ts';
 import { type BatchPlan, type JsonBytes, type CopyMoveBatch, type KeyBatchJobSummary } from '../../protocol.ts';
-import { markBatchDialogClosed, formatBatchProgress, useBatchRunner } from './batch.ts';
+import { findUndoableJob, formatBatchProgress, isFullSuccess, useBatchDialog } from './batch.ts';
 import { spellPrefix, toDisplayString } from '../bytes.ts';
-import { KeyNameList, SkippedKeys } from './key-name-list.tsx';
-import { isCompactedError } from '../request-error.ts';
+import { JobOutcomeNotice } from './job-outcome.tsx';
+import { KeyNameList } from './key-name-list.tsx';
 import { useNavigationGuard } from '../route.ts';
 import { callConsoleApi } from '../api-client.ts';
 import { Dialog, dropFocus, ErrorNotice, Notice, useAction } from '../components.tsx';
@@ -23,12 +23,12 @@ export interface CopyMoveDialogProps {
   readonly from: JsonBytes;
   /** Whether `from` is a single key, not a prefix. */
   readonly one: boolean;
-  /** `to` is the new name or prefix; undefined if nothing was changed. `job` is set once the change is complete. */
-  readonly onClose: (to: JsonBytes | undefined, job?: KeyBatchJobSummary) => void;
+  /** `job` is undefined if nothing was changed. */
+  readonly onClose: (job: KeyBatchJobSummary | undefined) => void;
 }
 
 export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps): JSX.Element {
-  const { about, button, planned, halfway } = t.transfer[what];
+  const { about, button, planned } = t.transfer[what];
   const source = one ? from : spellPrefix(from);
   const [to, setTo] = useState(typeof source === 'string' ? source : '');
   const [includeLeased, setIncludeLeased] = useState(false);
@@ -36,13 +36,12 @@ export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps
   const { isBusy: planning, error, attempt } = useAction();
   /** Whether the user is undoing the change. */
   const [returning, setReturning] = useState(false);
-  const { id, state, error: failure, busy: writing, begun, run, stop } = useBatchRunner();
+  const { progress, busy: writing, report, run, stop } = useBatchDialog();
   const busy = planning || writing;
-  const isOver = !writing && state?.end === true;
+  const begun = writing || (report !== undefined && report.job.state !== 'planned');
+  const isOver = !writing && report?.run.isComplete === true;
   const isHalfway = begun && !writing && !isOver;
   useNavigationGuard(() => begun && !isOver);
-  // An interrupted batch can be finished or undone later.
-  useEffect(() => () => markBatchDialogClosed(id), []);
   /** @throws OperationError for a prefix that is not complete */
   const readTarget = (): string => (one ? to : parsePrefix(to));
   const batch = (overwrite: boolean): CopyMoveBatch => ({
@@ -54,12 +53,9 @@ export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps
     includeLeased,
   });
   const carryOut = async ({ revision }: BatchPlan, overwrite: boolean, back = false): Promise<void> => {
-    const confirmed = batch(overwrite);
     setReturning(back);
-    const end = await run({ batch: confirmed, revision, back });
-    if (end?.end !== true || end.lost > 0) return;
-    if (back) onClose(undefined);
-    else onClose(confirmed.to, { id, batch: confirmed, revision, state: 'done', done: end.done });
+    const next = await run({ batch: batch(overwrite), revision, back });
+    if (isFullSuccess(next)) onClose(findUndoableJob(next));
   };
   /** Plans the change. A single key is copied immediately if there is no conflict and nothing to note. */
   const planBatch = async (overwrite: boolean): Promise<void> => {
@@ -73,15 +69,15 @@ export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps
     if (one && found.conflicts === 0) void carryOut(found, overwrite);
   };
   const ready = plan !== undefined && plan.conflicts === 0 && plan.total > 0;
-  const problem = error ?? failure;
-  /** Whether a compaction has made it impossible to determine what was written. */
-  const isForgotten = isCompactedError(problem);
   // Closing the dialog during the write would silently leave the batch half applied.
-  const close = (): void =>
-    writing ? stop() : onClose(returning || (state?.done ?? 0) === 0 ? undefined : readTarget());
-  const counted = returning ? t.remove.undoing(state?.done ?? 0) : t.batch.progress(state?.done ?? 0, plan?.total ?? 0);
-  const progress = formatBatchProgress(state, counted);
-  const next = !isHalfway ? button : returning ? t.transfer.goBack : t.transfer.goOn;
+  const close = (): void => (writing ? stop() : onClose(findUndoableJob(report)));
+  const done = progress?.done ?? 0;
+  const counted = formatBatchProgress(
+    progress,
+    returning ? t.remove.undoing(done) : t.batch.progress(done, plan?.total ?? 0),
+  );
+  const canGoOn = !begun || (isHalfway && (returning || report?.outcome.canFinish === true));
+  const next = !isHalfway ? button : returning ? t.remove.undo : t.batch.resume;
   return (
     <Dialog title={`${button}: ${toDisplayString(source)}`} onClose={close}>
       <Form onSubmit={() => (ready ? carryOut(plan, plan.overwrite, returning) : attempt(() => planBatch(false)))}>
@@ -121,17 +117,12 @@ export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps
             <KeyNameList keys={plan.inTheWay.slice(0, shownMax)} total={plan.conflicts} />
           </>
         )}
-        <ErrorNotice error={problem} compacted={t.batch.compacted} />
-        {isHalfway && (
-          <Notice kind="bad">
-            {returning ? t.transfer.returned(state?.done ?? 0) : halfway(state?.done ?? 0, plan?.total ?? 0)}
-          </Notice>
-        )}
-        <SkippedKeys state={state} text={returning ? t.transfer.notBack : t.transfer.left} />
+        <ErrorNotice error={error} compacted={t.batch.compacted} />
+        {!busy && plan !== undefined && <JobOutcomeNotice outcome={report?.outcome} />}
         <FormFooter
           close={writing ? t.batch.stop : begun ? t.close : t.cancel}
           onClose={close}
-          submit={isOver || isForgotten ? undefined : planning ? t.edit.checking : writing ? progress : next}
+          submit={planning ? t.edit.checking : writing ? counted : canGoOn ? next : undefined}
           disabled={busy || to === '' || to === source}
         >
           {plan !== undefined && plan.conflicts > 0 && plan.leasedConflicts === undefined && (
@@ -139,9 +130,9 @@ export function CopyMoveDialog({ what, from, one, onClose }: CopyMoveDialogProps
               {t.transfer.overwrite}
             </button>
           )}
-          {isHalfway && !isForgotten && !returning && plan !== undefined && (
+          {isHalfway && !returning && plan !== undefined && (
             <button type="button" onClick={() => void carryOut(plan, plan.overwrite, true)}>
-              {t.transfer.goBack}
+              {t.remove.undo}
             </button>
           )}
         </FormFooter>

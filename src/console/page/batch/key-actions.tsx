@@ -13,7 +13,8 @@ import { isKeyInAccessRanges, isKeyInJsonRange } from '../tree/tree-node.ts';
 
 export type KeyAction =
   | { readonly what: 'create' | 'import'; readonly prefix: string }
-  | { readonly what: 'restore' | 'compare'; readonly prefix: JsonBytes }
+  | { readonly what: 'compare'; readonly prefix: JsonBytes }
+  | { readonly what: 'restore'; readonly prefix: JsonBytes; readonly revision?: number }
   | ({ readonly what: 'delete' } & Omit<DeleteKeysDialogProps, 'onClose'>)
   | ({ readonly what: 'copy' | 'move' } & Omit<CopyMoveDialogProps, 'what' | 'onClose'>);
 
@@ -64,31 +65,23 @@ export function useKeyActions({ chosen, onChoose, onPrefix, onDone, onDeleted }:
     onDeleted(job);
     onDone();
   };
+  const transferred = (job: KeyBatchJobSummary | undefined): void => {
+    applied(job);
+    if (job?.batch.what !== 'copy' && job?.batch.what !== 'move') return;
+    const { what, from, to, one } = job.batch;
+    if (job.done === 0) return;
+    if (one) onChoose(to);
+    else if (what === 'move' && (chosen === undefined || isKeyInJsonRange(chosen, jsonPrefixRange(from)))) onPrefix(to);
+  };
   return {
     start,
     dialog: (
       <>
         {action?.what === 'delete' && <DeleteKeysDialog {...action} onClose={removed} />}
         {action?.what === 'import' && <ImportDialog prefix={action.prefix} onClose={applied} />}
-        {action?.what === 'restore' && <RestoreDialog prefix={action.prefix} onClose={applied} />}
+        {action?.what === 'restore' && <RestoreDialog {...action} onClose={applied} />}
         {action?.what === 'compare' && <CompareDialog prefix={action.prefix} onClose={close} />}
-        {(action?.what === 'copy' || action?.what === 'move') && (
-          <CopyMoveDialog
-            {...action}
-            onClose={(to, job) => {
-              close();
-              if (to === undefined) return;
-              onDone();
-              if (job !== undefined && (action.what === 'copy' || !action.one)) onDeleted(job);
-              if (action.one) onChoose(to);
-              else if (
-                action.what === 'move' &&
-                (chosen === undefined || isKeyInJsonRange(chosen, jsonPrefixRange(action.from)))
-              )
-                onPrefix(to);
-            }}
-          />
-        )}
+        {(action?.what === 'copy' || action?.what === 'move') && <CopyMoveDialog {...action} onClose={transferred} />}
       </>
     ),
   };

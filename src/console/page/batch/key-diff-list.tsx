@@ -38,7 +38,7 @@ export function KeyDiffs({
 
 /** One key's row. Its values are compared only when the user opens it, since diffing is slow. */
 function KeyDiffRow(props: { diff: KeyDiff; label: string; prefixes: readonly string[] }): JSX.Element {
-  const { key, change, values } = props.diff;
+  const { key, change, values, leases } = props.diff;
   const name = props.prefixes.map((prefix) => prefix + toDisplayString(key)).find(isSecretKey) ?? key;
   const [isOpen, setOpen] = useState(false);
   return (
@@ -49,9 +49,19 @@ function KeyDiffRow(props: { diff: KeyDiff; label: string; prefixes: readonly st
           <span class="mono">
             <EscapedBytes value={key} />
           </span>
+          {leases !== undefined && (
+            <>
+              {' '}
+              <span class="badge changed">{t.diff.leaseBadge(leases.after)}</span>
+            </>
+          )}
         </summary>
         {isOpen &&
-          (values === undefined ? <p class="quiet">{t.changes.tooLarge}</p> : <DiffView name={name} {...values} />)}
+          (values === undefined ? (
+            <p class="quiet">{t.changes.tooLarge}</p>
+          ) : (
+            <DiffView name={name} leases={leases} {...values} />
+          ))}
       </details>
     </li>
   );

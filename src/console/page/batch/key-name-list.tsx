@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
-import type { BatchProgressMessage, JsonBytes } from '../../protocol.ts';
+import type { JsonBytes } from '../../protocol.ts';
 import { jsonBytesMapKey } from '../bytes.ts';
-import { EscapedBytes, Notice } from '../components.tsx';
+import { EscapedBytes } from '../components.tsx';
 import { formatThousands, t } from '../texts.ts';
 
 export interface KeyNameListProps {
@@ -29,24 +29,5 @@ export function KeyNameList({ keys, total, overwritten = [] }: KeyNameListProps)
       ))}
       {total > keys.length && <li class="quiet">{t.batch.more(formatThousands(total - keys.length))}</li>}
     </ul>
-  );
-}
-
-/** Maximum number of skipped keys shown. */
-const shownMax = 20;
-
-/** Names the keys that a run has skipped, once it has ended. */
-export function SkippedKeys({
-  state,
-  text,
-}: {
-  state?: BatchProgressMessage | undefined;
-  text: (n: number) => string;
-}): JSX.Element | null {
-  return state?.end !== true || state.lost === 0 ? null : (
-    <>
-      <Notice kind="bad">{text(state.lost)}</Notice>
-      <KeyNameList keys={state.lostKeys.slice(0, shownMax)} total={state.lost} />
-    </>
   );
 }

@@ -34,7 +34,6 @@ export function PreviewDialog({ title, button, children, readBatch, onClose }: P
       disabled={isBusy}
       planned={planned}
       onPlan={() => attempt(makePlan)}
-      skippedText={t.transfer.left}
       onClose={onClose}
     >
       {(phase) => (

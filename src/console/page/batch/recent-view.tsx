@@ -6,7 +6,9 @@ import { callConsoleApi } from '../api-client.ts';
 import { ErrorNotice, Loaded, usePolling } from '../components.tsx';
 import { formatRevisionTime } from '../revision-times.ts';
 import { formatThousands, t } from '../texts.ts';
+import { describeJob } from './job-outcome.tsx';
 import { KeyDiffs } from './key-diff-list.tsx';
+import { KeyNameList } from './key-name-list.tsx';
 import { BatchKeyNames, type UndoBars } from './undo-bar.tsx';
 
 /** Interval for reloading the list, to pick up changes from other tabs, ms. */
@@ -29,10 +31,9 @@ export function RecentChangesView({ undo }: { undo: UndoBars }): JSX.Element {
 }
 
 function ChangeRow({ change, onUndo }: { change: RecentChange; onUndo: () => void }): JSX.Element {
-  const { batch, revision, state, done, time, isCompacted } = change;
+  const { batch, revision, time, isCompacted, notUndone } = change;
   const [isOpen, setOpen] = useState(false);
-  const status = state === 'done' ? undefined : t.changes.states[state];
-  const isUndoable = state === 'done' || state === 'interrupted' || state === 'undo-interrupted';
+  const { count, status, canUndo } = describeJob(batch.what, change);
   return (
     <li>
       <div class="bar">
@@ -43,7 +44,7 @@ function ChangeRow({ change, onUndo }: { change: RecentChange; onUndo: () => voi
         <BatchKeyNames batch={batch} />
         <span class="quiet">
           {batch.what === 'rollback' && t.changes.toRevision(formatThousands(batch.to))}
-          {batch.what !== 'put' && t.tree.count(done)}
+          {batch.what !== 'put' && count}
         </span>
         {status !== undefined && <span class="badge">{status}</span>}
         <span class="space" />
@@ -54,12 +55,18 @@ function ChangeRow({ change, onUndo }: { change: RecentChange; onUndo: () => voi
             <button type="button" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
               {t.changes.diff}
             </button>
-            <button type="button" disabled={!isUndoable} onClick={onUndo}>
+            <button type="button" disabled={!canUndo} onClick={onUndo}>
               {t.remove.undo}
             </button>
           </span>
         )}
       </div>
+      {notUndone !== undefined && (
+        <>
+          <p class="quiet">{t.changes.notUndone(notUndone.count)}</p>
+          <KeyNameList keys={notUndone.keys} total={notUndone.count} />
+        </>
+      )}
       {isOpen && !isCompacted && (
         <Loaded load={(signal) => callConsoleApi('jobDiff', { batch, revision }, signal)}>
           {(diffs) => <KeyDiffs diffs={diffs} />}

@@ -9,12 +9,18 @@ import { Checkbox, Field } from '../controls.tsx';
 import { t } from '../texts.ts';
 import { PreviewDialog, type PreviewDialogProps } from './preview-dialog.tsx';
 
-export function RestoreDialog(props: { prefix: JsonBytes; onClose: PreviewDialogProps['onClose'] }): JSX.Element {
+export interface RestoreDialogProps extends Pick<PreviewDialogProps, 'onClose'> {
+  readonly prefix: JsonBytes;
+  /** The revision that the user has chosen in a key's history. */
+  readonly revision?: number;
+}
+
+export function RestoreDialog(props: RestoreDialogProps): JSX.Element {
   // The prefix is editable, since a prefix whose keys were all deleted has no menu in the tree.
   const [typed, setTyped] = useState<string>();
   const [includeLeased, setIncludeLeased] = useState(false);
   // Each of these fields clears the other.
-  const [{ time, revision }, setTarget] = useState({ time: '', revision: '' });
+  const [{ time, revision }, setTarget] = useState({ time: '', revision: String(props.revision ?? '') });
   const readBatch = async (): Promise<RollbackBatch> => {
     const prefix = typed === undefined ? props.prefix : parsePrefix(typed);
     if (revision !== '') return { what: 'rollback', prefix, includeLeased, to: Number(revision) };

@@ -5,10 +5,17 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { KeyBatchJobSummary, JsonBytes, KeyBatchOperation, RunningBatch } from '../../protocol.ts';
-import { formatBatchProgress, useBatchRunner, useInterruptedBatches, useUntrackedBatches } from './batch.ts';
+import {
+  type BatchReport,
+  formatBatchProgress,
+  useBatchRunner,
+  useInterruptedBatches,
+  useUntrackedBatches,
+} from './batch.ts';
 import type { ChangeFeedClient } from '../feed.ts';
 import { callConsoleApi } from '../api-client.ts';
-import { isCompactedError } from '../request-error.ts';
+import { describeJob } from './job-outcome.tsx';
+import { KeyNameList } from './key-name-list.tsx';
 import { EscapedBytes } from '../components.tsx';
 import { formatThousands, t } from '../texts.ts';
 
@@ -33,8 +40,8 @@ export interface UndoBars {
   readonly start: (change: KeyBatchJobSummary) => void;
   /** Changes whenever a bar starts or finishes a run. */
   readonly version: number;
-  /** The number of runs that bars have finished. */
-  readonly finished: number;
+  /** The last run that a bar has completed. */
+  readonly finished: BatchReport | undefined;
   /** An undo has started and has not restored all keys yet. */
   readonly begun: boolean;
 }
@@ -48,7 +55,7 @@ export function useUndoBars(feed: ChangeFeedClient, view: string, losses: number
   const unfollowed = useUntrackedBatches(feed);
   const [offers, setOffers] = useState<readonly UndoOffer[]>([]);
   const [version, setVersion] = useState(0);
-  const [finished, setFinished] = useState(0);
+  const [finished, setFinished] = useState<BatchReport>();
   useEffect(() => setOffers((before) => before.filter(({ state }) => state !== 'over')), [view]);
   useEffect(() => setOffers((before) => before.filter(({ state }) => state === 'begun')), [losses]);
   useInterruptedBatches(feed, losses, (changes) =>
@@ -57,7 +64,12 @@ export function useUndoBars(feed: ChangeFeedClient, view: string, losses: number
         ({ change, isOwn, state }) => isOwn || state !== 'offered' || changes.some(({ id }) => id === change.id),
       );
       const fresh = changes.filter(({ id }) => !kept.some(({ change }) => change.id === id));
-      return [...kept, ...fresh.map((change) => ({ change, isOwn: false, state: 'offered' as const }))];
+      // The server knows how far a batch got after its page stopped listening.
+      const updated = kept.map((one) => ({
+        ...one,
+        change: changes.find(({ id }) => id === one.change.id) ?? one.change,
+      }));
+      return [...updated, ...fresh.map((change) => ({ change, isOwn: false, state: 'offered' as const }))];
     }),
   );
   const add = (change: KeyBatchJobSummary): void =>
@@ -75,9 +87,12 @@ export function useUndoBars(feed: ChangeFeedClient, view: string, losses: number
       ...before.filter((one) => one.change.id !== change.id && one.state !== 'over'),
       { change, isOwn: true, state: 'begun', undoAt: performance.now() },
     ]);
-  const note = (id: string, state: UndoOffer['state']): void => {
-    setOffers((before) => before.map((one) => (one.change.id === id ? { ...one, state } : one)));
-    if (state === 'over') setFinished((n) => n + 1);
+  const note = (id: string, report: BatchReport | undefined): void => {
+    const isComplete = report?.run.isComplete === true;
+    // An undo that has skipped keys stays on offer, since it may succeed once later changes are undone.
+    const state = !isComplete ? 'begun' : report.run.isUndo && report.outcome.canUndo ? 'offered' : 'over';
+    setOffers((before) => before.map((one) => (one.change.id === id ? { ...one, isOwn: true, state } : one)));
+    if (isComplete) setFinished(report);
     setVersion((n) => n + 1);
   };
   const close = ({ id, batch, revision }: KeyBatchJobSummary): void => {
@@ -107,7 +122,7 @@ export function useUndoBars(feed: ChangeFeedClient, view: string, losses: number
             key={`${change.id} ${undoAt}`}
             undoesAtOnce={undoAt !== undefined}
             change={change}
-            onBegun={(begun) => note(change.id, begun ? 'begun' : 'over')}
+            onRun={(report) => note(change.id, report)}
             onClose={() => close(change)}
           />
         ))}
@@ -142,50 +157,35 @@ function RunningBar({ running }: { running: RunningBatch }): JSX.Element {
 interface OfferBarProps {
   readonly undoesAtOnce: boolean;
   readonly change: KeyBatchJobSummary;
-  /** Called with true when the user starts to undo or finish the change, and with false when that run ends. */
-  readonly onBegun: (begun: boolean) => void;
+  /** Called when the user starts to undo or finish the change, and with a report when that run ends. */
+  readonly onRun: (report?: BatchReport) => void;
   readonly onClose: () => void;
 }
 
-function OfferBar({ change, undoesAtOnce, onBegun, onClose }: OfferBarProps): JSX.Element {
+function OfferBar({ change, undoesAtOnce, onRun, onClose }: OfferBarProps): JSX.Element {
   const { batch, revision } = change;
-  const { state, error, busy, run } = useBatchRunner();
+  const { progress, busy, report, run } = useBatchRunner(change);
   /** Whether the user is undoing the change rather than finishing it. */
-  const [undoing, setUndoing] = useState(undoesAtOnce || change.state === 'undo-interrupted');
-  const isOver = !busy && state?.end === true;
-  const isBack = isOver && undoing;
-  const isWhole = change.state === 'done' || (isOver && !undoing);
+  const [undoing, setUndoing] = useState(undoesAtOnce);
   const carryOut = async (back: boolean): Promise<void> => {
     setUndoing(back);
-    onBegun(true);
-    if ((await run({ batch, revision, back }))?.end === true) onBegun(false);
+    onRun();
+    onRun(await run({ batch, revision, back }));
   };
   useEffect(() => void (undoesAtOnce && carryOut(true)), []);
-  const describe = (): string => {
-    const { done, lost } = state ?? { done: 0, lost: 0 };
-    const progress = undoing ? t.remove.undoing(done) : t.batch.soFar(done);
-    if (isCompactedError(error))
-      return !undoing ? t.batch.notFinished : batch.what === 'delete' ? t.remove.compacted : t.batch.notUndone;
-    if (error !== undefined) return `${error.message} ${progress}`;
-    if (busy) return formatBatchProgress(state, progress);
-    const undone = batch.what === 'delete' || batch.what === 'move' ? t.remove.back : t.changes.undone;
-    if (isBack) return undone(done) + (lost > 0 ? ` ${t.remove.notBack(lost)}` : '');
-    if (isOver) return t.batch.finished[batch.what](done) + (lost > 0 ? ` ${t.remove.left(lost)}` : '');
-    if (undoing) return t.batch.notBack;
-    return change.state === 'done'
-      ? t.batch.finished[batch.what](change.done)
-      : t.batch.interrupted[batch.what](change.done);
-  };
+  const { text, skipped, canUndo, canFinish } = report?.outcome ?? describeJob(batch.what, change);
+  const counted = (undoing ? t.remove.undoing : t.batch.soFar)(progress?.done ?? 0);
   return (
     <div class="undo bar" role="status">
-      {describe()}
+      {busy ? formatBatchProgress(progress, counted) : skipped === undefined ? text : `${text} ${skipped.text}`}
       <BatchKeyNames batch={batch} />
-      {!isBack && (
+      {!busy && skipped !== undefined && <KeyNameList keys={skipped.keys} total={skipped.total} />}
+      {canUndo && (
         <button type="button" disabled={busy} onClick={() => void carryOut(true)}>
           {t.remove.undo}
         </button>
       )}
-      {!isWhole && !undoing && (
+      {canFinish && !(busy && undoing) && (
         <button type="button" disabled={busy} onClick={() => void carryOut(false)}>
           {t.batch.finish}
         </button>

@@ -26,6 +26,8 @@ export interface DataTableProps<T> {
   /** The menu items for a row; undefined if the user may not change anything. */
   readonly actions: ((row: T) => readonly MenuItem[]) | undefined;
   readonly empty: string;
+  /** Called when the text of the filter changes. */
+  readonly onFilter?: (text: string) => void;
   /** Buttons beside the filter. */
   readonly children?: ComponentChildren;
 }
@@ -38,6 +40,7 @@ export function DataTable<T>({
   nameOf,
   actions,
   empty,
+  onFilter,
   children,
 }: DataTableProps<T>): JSX.Element {
   const [order, setOrder] = useState(initialOrder);
@@ -53,7 +56,14 @@ export function DataTable<T>({
         <h2>{title}</h2>
         <span class="badge">{formatThousands(shown.length)}</span>
         <span class="space" />
-        <FilterInput of={title} value={filter} onInput={setFilter} />
+        <FilterInput
+          of={title}
+          value={filter}
+          onInput={(text) => {
+            setFilter(text);
+            onFilter?.(text);
+          }}
+        />
         {children}
       </div>
       <table class="data" aria-label={title} hidden={shown.length === 0}>

@@ -3,12 +3,13 @@ import type { JSX } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { AccessRange, ConsoleResponse, JsonBytes, KeyRow } from '../../protocol.ts';
 import { callConsoleApi } from '../api-client.ts';
-import { formatByteSize, formatSecondsAsDuration, stripKeyPrefix, toDisplayString } from '../bytes.ts';
+import { formatByteSize, formatSecondsAsDuration, jsonPrefixRange, stripKeyPrefix, toDisplayString } from '../bytes.ts';
 import type { ChangeFeedClient } from '../feed.ts';
 import { formatRevisionTime } from '../revision-times.ts';
 import { Notice, usePolling } from '../components.tsx';
 import { t } from '../texts.ts';
 import { SelectionBar } from '../tree/selection-bar.tsx';
+import { containsRanges } from '../tree/tree-node.ts';
 import { useVisibleRows } from '../tree/visible-rows.ts';
 import { compileMatchPattern, MarkedBytes, MatchPattern, ValuePreview } from '../value/highlight.tsx';
 import { tableRowsMax, useKeyRows } from './key-rows.ts';
@@ -167,12 +168,17 @@ export function KeyTable({ prefix, ranges, feed, onChoose }: KeyTableProps): JSX
         </table>
         {length === 0 && error === undefined && (
           <p class="quiet centre">
-            {loaded === undefined ? t.loading : total === 0 ? t.table.empty : t.table.noMatches}
+            {loaded === undefined ? t.loading : total === 0 ? explainEmpty(prefix, ranges) : t.table.noMatches}
           </p>
         )}
       </div>
     </MatchPattern.Provider>
   );
+}
+
+function explainEmpty(prefix: JsonBytes, ranges: readonly AccessRange[]): string {
+  if (ranges.length === 0) return t.table.unreadable;
+  return containsRanges(ranges, [jsonPrefixRange(prefix)]) ? t.table.empty : t.table.noneReadable;
 }
 
 /** Filters by name and value preview, and sorts. The rows arrive in key order. */

@@ -54,6 +54,6 @@ export function buildMenuItems(
     items.push({ label: t.import.menu, run: () => start({ what: 'import', prefix: key }) });
   if (isWhole) items.push({ label: t.restore.menu, run: () => start({ what: 'restore', prefix: key }) });
   if (ranges.length > 0 && (!folder || !isWholeKeyspace(within)))
-    items.push({ label: t.tree.delete, danger: true, run: () => start({ what: 'delete', ranges }) });
+    items.push({ label: t.tree.delete, danger: true, run: () => start({ what: 'delete', ranges, one: !folder }) });
   return items;
 }

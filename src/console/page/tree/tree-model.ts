@@ -75,6 +75,8 @@ export class KeyTreeModel {
   #recentFrom = 0;
 
   #scrollTarget: KeyTreeNode | undefined;
+  /** Continues `reveal` if the entry that it missed has arrived since. A new key is chosen before the feed reports it. */
+  #resumeReveal: (() => void) | undefined;
   readonly #source: KeyTreeDataSource;
 
   constructor(me: CurrentUserInfo, separator: string, source: KeyTreeDataSource) {
@@ -146,6 +148,7 @@ export class KeyTreeModel {
 
   /** Opens the folders that contain a key or a prefix, and scrolls to its row. */
   async reveal(key: JsonBytes, kind: 'key' | 'prefix' = 'key'): Promise<void> {
+    this.#resumeReveal = undefined;
     let at = this.roots.find((root) =>
       root.folder ? isKeyInJsonRange(key, root.within) : jsonBytesEqual(root.key, key),
     );
@@ -158,6 +161,7 @@ export class KeyTreeModel {
       const find = (): KeyTreeNode | undefined => folder.children?.find((n) => jsonBytesEqual(n.key, entry));
       if (find() === undefined && !isLoaded(folder, entry)) await this.jump(folder, entry);
       at = find();
+      if (at === undefined) this.#resumeReveal = () => void (find() && this.reveal(key, kind));
     }
     this.#scrollTarget = at;
     this.changed();
@@ -372,6 +376,7 @@ export class KeyTreeModel {
     this.#scheduled = true;
     this.#source.beforeDrawing(() => {
       this.#scheduled = false;
+      this.#resumeReveal?.();
       this.rows = this.#flatten();
       this.onChange?.();
     });

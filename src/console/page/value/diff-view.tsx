@@ -2,7 +2,7 @@
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import { indentedJson } from '../../../decode/json-layout.ts';
-import type { JsonBytes } from '../../protocol.ts';
+import type { JsonBytes, LeaseChange } from '../../protocol.ts';
 import { maskChangedSecrets, type ValueChange } from '../../secrets.ts';
 import { jsonBytesEqual } from '../bytes.ts';
 import { diffTexts, type DiffRow } from './text-diff.ts';
@@ -15,8 +15,24 @@ const rowsMax = 500;
 
 const names = { '+': 'added', '-': 'removed', ' ': 'same', '⋮': 'gap' } as const;
 
-/** Masks secrets until the user reveals them. `name` is the key of the values. */
-export function DiffView({ name, before, after }: ValueChange & { name: JsonBytes }): JSX.Element {
+export interface DiffViewProps extends ValueChange {
+  /** The key of the values. */
+  readonly name: JsonBytes;
+  readonly leases?: LeaseChange | undefined;
+}
+
+export function DiffView({ leases, ...props }: DiffViewProps): JSX.Element {
+  if (leases === undefined || leases.before === leases.after) return <MaskedDiff {...props} />;
+  return (
+    <>
+      <p>{t.diff.lease(leases.before, leases.after)}</p>
+      {jsonBytesEqual(props.before, props.after) ? <p class="quiet">{t.diff.sameValue}</p> : <MaskedDiff {...props} />}
+    </>
+  );
+}
+
+/** Masks secrets until the user reveals them. */
+function MaskedDiff({ name, before, after }: DiffViewProps): JSX.Element {
   const [isRevealed, setRevealed] = useState(false);
   const masked = useMemo(() => maskChangedSecrets(name, { before, after }), [name, before, after]);
   if (isRevealed || (masked.before === before && masked.after === after))

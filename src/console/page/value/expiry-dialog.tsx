@@ -44,8 +44,12 @@ export function ExpiryDialog({ pair, onClose }: ExpiryDialogProps): JSX.Element 
         {isChanged && (
           <>
             <Notice kind="bad">{t.expiry.conflict(current.modRevision)}</Notice>
-            {current.lease !== pair.lease && <p>{t.history.lease(pair.lease, current.lease)}</p>}
-            <DiffView name={pair.key} before={pair.value} after={current.value} />
+            <DiffView
+              name={pair.key}
+              before={pair.value}
+              after={current.value}
+              leases={{ before: pair.lease, after: current.lease }}
+            />
           </>
         )}
         {current === undefined ? (

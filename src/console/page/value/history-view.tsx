@@ -1,14 +1,16 @@
 /** Lists the stored versions of a key. Each can be compared with the one before, and restored. */
 import { Fragment, type JSX } from 'preact';
-import { useState } from 'preact/hooks';
+import { useContext, useState } from 'preact/hooks';
 import type { JsonBytes, JsonKeyValue, KeyHistoryVersion } from '../../protocol.ts';
 import type { ValueChange } from '../../secrets.ts';
 import { formatByteSize } from '../bytes.ts';
 import { DiffView } from './diff-view.tsx';
-import { WriteReview } from './write-review.tsx';
+import { fetchVersionValue, RestoreVersionDialog } from './restore-version-dialog.tsx';
+import { KeyActionContext, parentKeyPrefix } from '../batch/key-actions.tsx';
+import { storedKeySeparator } from '../tree/separator.ts';
 import { formatRevisionTime } from '../revision-times.ts';
 import { callConsoleApi } from '../api-client.ts';
-import { Dialog, ErrorNotice, Loaded, Notice, Pending, usePolling } from '../components.tsx';
+import { Loaded, Notice, Pending, usePolling } from '../components.tsx';
 import { t } from '../texts.ts';
 
 export interface HistoryViewProps {
@@ -17,17 +19,6 @@ export interface HistoryViewProps {
   readonly now: JsonKeyValue | undefined;
   readonly readOnly: boolean;
   readonly onRestored: () => void;
-}
-
-/**
- * Returns the value of a version. Long values do not come with the list.
- * @throws Error if the version was compacted meanwhile
- */
-async function fetchVersionValue(name: JsonBytes, { type, value, revision }: KeyHistoryVersion): Promise<JsonBytes> {
-  if (value !== undefined || type === 'delete') return value ?? '';
-  const { pair } = await callConsoleApi('key', { key: name, revision });
-  if (pair === undefined) throw new Error(t.history.gone(revision));
-  return pair.value;
 }
 
 const changesLease = (version: KeyHistoryVersion, earlier: KeyHistoryVersion | undefined): boolean =>
@@ -39,6 +30,8 @@ export function HistoryView({ name, now, readOnly, onRestored }: HistoryViewProp
     0,
     now?.modRevision,
   );
+  const { start } = useContext(KeyActionContext);
+  const prefix = parentKeyPrefix(name, storedKeySeparator());
   const [open, setOpen] = useState<number>();
   const [restoring, setRestoring] = useState<KeyHistoryVersion>();
   if (error !== undefined || found === undefined) return <Pending error={error} />;
@@ -109,6 +102,11 @@ export function HistoryView({ name, now, readOnly, onRestored }: HistoryViewProp
                   <tr class="changes">
                     <td colSpan={hasUsers ? 6 : 5}>
                       <VersionChange name={name} version={version} earlier={versions[at + 1]} />
+                      {!readOnly && prefix !== '' && (
+                        <button type="button" onClick={() => start({ what: 'restore', prefix, revision })}>
+                          {t.history.restorePrefix}
+                        </button>
+                      )}
                     </td>
                   </tr>
                 )}
@@ -120,8 +118,9 @@ export function HistoryView({ name, now, readOnly, onRestored }: HistoryViewProp
       {more && <p class="quiet">{t.history.more}</p>}
       {compacted > 0 && <p class="quiet">{t.history.compacted(compacted)}</p>}
       {restoring !== undefined && (
-        <RestoreDialog
+        <RestoreVersionDialog
           name={name}
+          versions={versions}
           version={restoring}
           onClose={(done) => {
             setRestoring(undefined);
@@ -149,41 +148,11 @@ function VersionChange({
     before: earlier === undefined ? '' : await fetchVersionValue(name, earlier),
     after: await fetchVersionValue(name, version),
   });
+  const leases = changesLease(version, earlier) ? { before: earlier?.lease ?? '', after: version.lease } : undefined;
   return (
     <>
       {earlier === undefined && <p class="quiet">{t.history.first}</p>}
-      {changesLease(version, earlier) && <p>{t.history.lease(earlier?.lease ?? '', version.lease)}</p>}
-      <Loaded load={load}>{(values) => <DiffView name={name} {...values} />}</Loaded>
+      <Loaded load={load}>{(values) => <DiffView name={name} leases={leases} {...values} />}</Loaded>
     </>
-  );
-}
-
-interface RestoreDialogProps {
-  readonly name: JsonBytes;
-  readonly version: KeyHistoryVersion;
-  readonly onClose: (done: boolean) => void;
-}
-
-function RestoreDialog({ name, version, onClose }: RestoreDialogProps): JSX.Element {
-  const { value, error } = usePolling(async () => {
-    const old = await fetchVersionValue(name, version);
-    const now = (await callConsoleApi('key', { key: name })).pair;
-    const { lease, isLock = false } = version;
-    // An existing key keeps its current lease.
-    const needsLease = now === undefined && lease !== '';
-    const keepsLease = isLock || (needsLease && (await callConsoleApi('mayReuseLease', { lease })).isReusable);
-    return { old, now, keepsLease, losesLease: needsLease && !keepsLease };
-  }, 0);
-  // If the lease expires while the dialog is open, the write fails instead of leaving a key that never expires.
-  const life = value?.keepsLease === true ? { lease: version.lease } : undefined;
-  return (
-    <Dialog wide title={`${t.history.restore}: ${version.revision}`} onClose={() => onClose(false)}>
-      <p>{t.history.restoreAbout(version.revision)}</p>
-      <ErrorNotice error={error} />
-      {value?.losesLease === true && <Notice>{t.history.unleased}</Notice>}
-      {value !== undefined && (
-        <WriteReview name={name} seen={value.now} value={value.old} life={life} onDone={() => onClose(true)} />
-      )}
-    </Dialog>
   );
 }

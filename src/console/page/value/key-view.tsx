@@ -123,7 +123,7 @@ export function KeyView({ name, readOnlyReason, feed, onShown }: KeyViewProps): 
             <button
               type="button"
               class="danger"
-              onClick={() => start({ what: 'delete', ranges: [{ start: name, single: true }] })}
+              onClick={() => start({ what: 'delete', ranges: [{ start: name, single: true }], one: true })}
             >
               {t.key.delete}
             </button>

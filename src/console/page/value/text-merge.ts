@@ -33,10 +33,23 @@ export const hasConflictMarkers = (text: string): boolean =>
  */
 export function mergeTexts(texts: Texts): MergedText {
   const merged = mergeHunks(texts, false);
-  // If both sides added the same JSON field in different lines, a parser would silently drop one of the values.
+  // If both sides added the same field in different lines, a parser would silently drop one of the values.
+  const edits = [texts.mine, texts.theirs];
+  const known = new Set(edits.flatMap((text) => [...findRepeatedSettings(text)]));
   const addsFieldTwice =
-    merged.conflicts === 0 && repeatsJsonField(merged.text) && ![texts.mine, texts.theirs].some(repeatsJsonField);
-  return addsFieldTwice ? mergeHunks(texts, true) : merged;
+    (repeatsJsonField(merged.text) && !edits.some(repeatsJsonField)) ||
+    [...findRepeatedSettings(merged.text)].some((name) => !known.has(name));
+  return merged.conflicts === 0 && addsFieldTwice ? mergeHunks(texts, true) : merged;
+}
+
+/** The names that several `NAME=VALUE` lines set, as in a `.env` file. Each `[section]` has its own names. */
+function findRepeatedSettings(text: string): Set<string> {
+  const [seen, repeated] = [new Set<string>(), new Set<string>()];
+  for (const [, name] of text.matchAll(/^[ \t]*(?:\[|(?:export[ \t]+)?([\w.-]+)[ \t]*=)/gm)) {
+    if (name === undefined) seen.clear();
+    else (seen.has(name) ? repeated : seen).add(name);
+  }
+  return repeated;
 }
 
 function repeatsJsonField(text: string): boolean {

@@ -19,7 +19,7 @@ export interface WriteReviewProps {
   /** The key-value pair that the user saw; undefined if the key did not exist. */
   readonly seen: JsonKeyValue | undefined;
   readonly value: JsonBytes;
-  /** The TTL or lease of a new key. Applies even if another client has created the key meanwhile. */
+  /** The TTL or lease to set. Applies even if another client has created the key meanwhile. */
   readonly life?: Pick<ConsoleParams<'save'>, 'ttl' | 'lease'> | undefined;
   /** Set if the page may show an outdated value, so that the current one is read first. */
   readonly stale?: boolean;
@@ -83,6 +83,8 @@ export function WriteReview({
       setTheirs({ pair });
     }
   };
+  const lease = life?.ttl !== undefined ? 'new' : life?.lease === '0' ? '' : life?.lease;
+  const leases = there && { before: there.lease, after: lease ?? there.lease };
   const other = theirs?.pair;
   const isMergeable =
     onMerge !== undefined && typeof other?.value === 'string' && detectLineEndings(other.value) !== 'mixed';
@@ -104,7 +106,7 @@ export function WriteReview({
       {isBrokenJson && <Notice kind="bad">{t.edit.brokenJson}</Notice>}
       {theirs !== undefined && <Notice kind="bad">{conflictText(seen, theirs)}</Notice>}
       <div ref={diff} tabIndex={-1}>
-        {!(stale && isBusy) && <DiffView name={name} before={there?.value ?? ''} after={value} />}
+        {!(stale && isBusy) && <DiffView name={name} before={there?.value ?? ''} after={value} leases={leases} />}
       </div>
       <ErrorNotice error={error} />
       <footer>

@@ -18,6 +18,7 @@ export function countVotersUp(members: readonly MemberOverview[]): readonly [num
 function summarizeHealth(
   state: ClusterOverview | undefined,
   problem: ChangeFeedProblem | undefined,
+  slowDiskCount: number,
 ): readonly [level: string, text: string] {
   if (problem !== undefined) return ['bad', t.health[problem.kind]];
   // If no member has a status although the watch works, the members are up and this user just may not read their
@@ -27,19 +28,22 @@ function summarizeHealth(
   if (outage !== undefined) return ['bad', t.health[outage as 'no-leader']];
   const [up, all] = countVotersUp(state.members);
   if (up < all) return ['warn', t.health.up(up, all)];
-  return state.findings.length > 0 ? ['warn', t.health.warnings(state.findings.length)] : ['good', t.health.healthy];
+  const warnings = state.findings.length + slowDiskCount;
+  return warnings > 0 ? ['warn', t.health.warnings(warnings)] : ['good', t.health.healthy];
 }
 
 export interface ClusterBadgeProps {
   readonly me: CurrentUserInfo;
   readonly state: ClusterOverview | undefined;
   readonly trouble: ChangeFeedProblem | undefined;
+  /** Known only while the cluster view measures it. */
+  readonly slowDiskCount: number;
   readonly onOpen: () => void;
 }
 
 /** etcd clusters have no name: without a CLI context, the first endpoint is shown instead. */
-export function ClusterBadge({ me, state, trouble, onOpen }: ClusterBadgeProps): JSX.Element {
-  const [level, text] = summarizeHealth(state, trouble);
+export function ClusterBadge({ me, state, trouble, slowDiskCount, onOpen }: ClusterBadgeProps): JSX.Element {
+  const [level, text] = summarizeHealth(state, trouble, slowDiskCount);
   return (
     <>
       <bdi class="cluster-name" title={t.health.about(me.clusterId, me.endpoints)}>

@@ -1,6 +1,6 @@
 /** Shows the members, their problems and remedies, and an administrator's operations. */
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
+import { useLayoutEffect, useState } from 'preact/hooks';
 import type {
   ClusterOverview,
   HealthFinding,
@@ -23,10 +23,21 @@ import { callConsoleApi } from '../api-client.ts';
 
 const isAboutSpace = ({ kind }: HealthFinding): boolean => kind === 'no-space' || kind === 'quota-near';
 
-export function ClusterView({ me, cluster }: { me: CurrentUserInfo; cluster: Polled<ClusterOverview> }): JSX.Element {
+export interface ClusterViewProps {
+  readonly me: CurrentUserInfo;
+  readonly cluster: Polled<ClusterOverview>;
+  /** Reports how many warnings of slow disks the view shows. */
+  readonly onSlowDisks: (count: number) => void;
+}
+
+export function ClusterView({ me, cluster, onSlowDisks }: ClusterViewProps): JSX.Element {
   const { value: state, error, reload } = cluster;
   const metrics = useMetricsHistory();
   const slow = findSlowDisks(metrics.points);
+  useLayoutEffect(() => {
+    onSlowDisks(slow.length);
+    return () => onSlowDisks(0);
+  }, [slow.length]);
   const [chosen, setChosen] = useState<SelectedAdminOperation>();
   if (state === undefined) return <Pending error={error} />;
   const isFull = state.findings.some(isAboutSpace);

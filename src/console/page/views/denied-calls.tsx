@@ -17,11 +17,13 @@ const columns: readonly Column<Denial>[] = [
   ...(['user', 'call', 'needs'] as const).map((field): Column<Denial> => ({
     label: labels[field],
     sortKey: (d) => d[field],
-    cell: (d) => <bdi>{d[field]}</bdi>,
+    cell: (d) => <bdi class={field === 'needs' ? 'long' : undefined}>{d[field]}</bdi>,
   })),
   { label: labels.count, sortKey: (d) => d.count, cell: (d) => formatThousands(d.count) },
   { label: labels.age, sortKey: (d) => d.ageSeconds, cell: (d) => formatSecondsAsDuration(d.ageSeconds) },
 ];
+
+const nameRow = ({ user, call, needs }: Denial): string => JSON.stringify([user, call, needs]);
 
 export interface DeniedCallsProps extends Pick<ClusterOverview, 'denials'> {
   readonly mayGrant: boolean;
@@ -29,15 +31,18 @@ export interface DeniedCallsProps extends Pick<ClusterOverview, 'denials'> {
 }
 
 export function DeniedCalls({ denials = [], mayGrant, onChanged }: DeniedCallsProps): JSX.Element {
-  const [chosen, setChosen] = useState<AdvisedGrant>();
+  const [chosen, setChosen] = useState<Denial>();
+  // The preview follows its row, whose role changes when another user gets it.
+  const previewed = chosen && (denials.find((denial) => nameRow(denial) === nameRow(chosen))?.grant ?? chosen.grant);
   const remedy: Column<Denial> = {
     label: labels.remedy,
     sortKey: ({ grant }) => grant?.role ?? '',
-    cell({ isAllowedNow, userExists, grant }) {
+    cell(denial) {
+      const { isAllowedNow, userExists, grant } = denial;
       if (isAllowedNow) return labels.allowed;
       if (grant === undefined) return userExists ? labels.noAdvice : labels.noUser;
       return (
-        <button type="button" disabled={!mayGrant} onClick={() => setChosen(grant)}>
+        <button type="button" disabled={!mayGrant} onClick={() => setChosen(denial)}>
           {labels.grant}…
         </button>
       );
@@ -51,14 +56,14 @@ export function DeniedCalls({ denials = [], mayGrant, onChanged }: DeniedCallsPr
           rows={denials}
           columns={[...columns, remedy]}
           initialOrder={{ column: labels.age, descending: false }}
-          nameOf={({ user, call, needs }) => JSON.stringify([user, call, needs])}
+          nameOf={nameRow}
           actions={undefined}
           empty=""
         />
       )}
-      {chosen !== undefined && (
+      {previewed !== undefined && (
         <GrantDialog
-          grant={chosen}
+          grant={previewed}
           onClose={() => {
             setChosen(undefined);
             onChanged();
@@ -76,8 +81,8 @@ function GrantDialog({ grant, onClose }: { grant: AdvisedGrant; onClose: () => v
   const run = async (unmounted: AbortSignal): Promise<undefined> => {
     const range = { start: { base64: key }, end: { base64: rangeEnd }, single: rangeEnd === '' };
     const permission = { type: grant.permission, range };
-    await callConsoleApi('administer', { what: isNewRole ? 'add-role' : 'grant', role, permission }, unmounted);
-    if (isNewRole) await callConsoleApi('administer', { what: 'give-role', name: user, role });
+    const change = { name: user, role, isNewRole, isShared: otherUsers !== '', permission };
+    await callConsoleApi('administer', { what: 'grant-to-user', ...change }, unmounted);
   };
   const access = labels.access(t.users.types[grant.permission], grant.range);
   return (

@@ -8,8 +8,9 @@ import type {
   SearchQuery,
   DisplayedKeyRevision,
 } from '../../protocol.ts';
+import type { BatchReport } from '../batch/batch.ts';
 import { type KeyAction, KeyActionContext, parentKeyPrefix, useKeyActions } from '../batch/key-actions.tsx';
-import { jsonBytesMapKey, jsonPrefixRange, spellPrefix, toDisplayString } from '../bytes.ts';
+import { jsonBytesEqual, jsonBytesMapKey, jsonPrefixRange, spellPrefix, toDisplayString } from '../bytes.ts';
 import type { ChangeFeedClient } from '../feed.ts';
 import { storedKeySeparator } from '../tree/separator.ts';
 import { JumpToKeyDialog } from '../tree/jump-dialog.tsx';
@@ -27,7 +28,13 @@ import { prefetchedResponse, callConsoleApi } from '../api-client.ts';
 import { EscapedBytes, KeyLink, Notice, useShortcuts } from '../components.tsx';
 import { t } from '../texts.ts';
 import { KeyTreeModel, type KeyTreeDataSource } from '../tree/tree-model.ts';
-import { createTreeNode, isKeyInAccessRanges, treeNodeRange, type KeyTreeNode } from '../tree/tree-node.ts';
+import {
+  createTreeNode,
+  isKeyInAccessRanges,
+  isKeyInJsonRange,
+  treeNodeRange,
+  type KeyTreeNode,
+} from '../tree/tree-node.ts';
 import { TreeView } from '../tree/tree-view.tsx';
 
 export interface KeysViewProps {
@@ -40,8 +47,8 @@ export interface KeysViewProps {
   readonly onPrefix: (prefix: JsonBytes) => void;
   readonly onChoose: (key: JsonBytes | undefined) => void;
   readonly onDeleted: (job: KeyBatchJobSummary) => void;
-  /** Rises when the user has undone or finished a batch. */
-  readonly undoCount: number;
+  /** Changes when the user has undone or finished a batch. */
+  readonly finishedRun: BatchReport | undefined;
 }
 
 export function KeysView({
@@ -53,7 +60,7 @@ export function KeysView({
   onPrefix,
   onChoose,
   onDeleted,
-  undoCount,
+  finishedRun,
 }: KeysViewProps): JSX.Element {
   const tree = useTree(me, feed);
   const writes = me.writable.length > 0;
@@ -70,11 +77,20 @@ export function KeysView({
     // Repeat the search, since the batch may have deleted or renamed matching keys.
     if (search !== undefined) startSearch(search.query);
   };
-  const seenUndoCount = useRef(undoCount);
+  /** Leaves the destination of an undone rename or copy, to which the page went after that change. */
+  const returnToSource = ({ batch, state }: KeyBatchJobSummary): void => {
+    if (state !== 'undone' || (batch.what !== 'move' && batch.what !== 'copy')) return;
+    const path = chosen ?? prefix ?? '';
+    if (batch.one && jsonBytesEqual(chosen ?? '', batch.to)) onChoose(batch.from);
+    if (!batch.one && batch.what === 'move' && isKeyInJsonRange(path, jsonPrefixRange(batch.to))) onPrefix(batch.from);
+  };
+  const seenRun = useRef(finishedRun);
   useLayoutEffect(() => {
-    if (seenUndoCount.current !== undoCount) onDone();
-    seenUndoCount.current = undoCount;
-  }, [undoCount]);
+    if (finishedRun === undefined || seenRun.current === finishedRun) return;
+    seenRun.current = finishedRun;
+    onDone();
+    returnToSource(finishedRun.job);
+  }, [finishedRun]);
   const shown = useRef<DisplayedKeyRevision>(undefined);
   const { start: begin, dialog } = useKeyActions({ chosen, onChoose, onPrefix, onDone, onDeleted });
   // Pass the displayed key's revision to every deletion, so that a newer value than the one the user sees is never
@@ -242,9 +258,10 @@ function ChosenPrefix({ me, isOpenEnded, onPrefix, ...props }: ChosenPrefixProps
   const within = jsonPrefixRange(prefix);
   const ranges = clipRanges(me.roots, within);
   const node = createTreeNode({ key: prefix, folder: true, parent: undefined, within, depth: 0 });
-  const items = buildMenuItems(node, { ...actions, mayWrite: actions.mayWrite && !isOpenEnded }, ranges);
+  const scope = { ...actions, mayWrite: actions.mayWrite && !isOpenEnded };
+  const items = buildMenuItems(node, scope, ranges);
   return (
-    <>
+    <KeyActionContext.Provider value={scope}>
       <div class="bar">
         <h1 class={prefix === '' ? 'space' : 'space mono'}>
           {prefix === '' ? t.tree.root : <EscapedBytes value={isOpenEnded ? prefix : spellPrefix(prefix)} />}
@@ -269,6 +286,6 @@ function ChosenPrefix({ me, isOpenEnded, onPrefix, ...props }: ChosenPrefixProps
         </Notice>
       )}
       <KeyTable key={JSON.stringify([prefix, ranges])} ranges={ranges} {...props} />
-    </>
+    </KeyActionContext.Provider>
   );
 }

@@ -19,6 +19,8 @@ const callsPerSecond = 20;
 /** Number of leases that the table sorts and filters at once, and the maximum for which it shows a countdown. */
 const pageLeases = 1_000;
 const countdownLeasesMax = 100;
+/** The keys that the table lacks are searched once typing has paused for this long, ms. */
+const typingPauseMs = 300;
 const pollIntervalMs = (calls: number): number => Math.max(pollMs, (1000 * calls) / callsPerSecond);
 
 type Lock = ConsoleResponse<'locks'>['locks'][number];
@@ -101,13 +103,13 @@ function LockCard({
   onChoose: OnChoose;
   onFree: (holder: Holder) => void;
 }): JSX.Element {
-  const others = holders.length - (holding ?? 1);
+  const others = holders.length - holding;
   return (
     <li>
       <h3 class="mono">
         <EscapedBytes value={name} />
       </h3>
-      {holders.slice(0, holding ?? 1).map((holder) => (
+      {holders.slice(0, holding).map((holder) => (
         <p key={jsonBytesMapKey(holder.key)}>
           {t.leases.holder}: <KeyLink name={holder.key} onChoose={onChoose} />{' '}
           {holder.value !== '' && (
@@ -123,7 +125,7 @@ function LockCard({
           )}
         </p>
       ))}
-      {others > 0 && <p class="quiet">{(holding === undefined ? t.leases.unknownLimit : t.leases.waiting)(others)}</p>}
+      {others > 0 && <p class="quiet">{t.leases.waiting(others)}</p>}
       {olderKeys?.map(({ key, blocksMutex }) => (
         <p key={jsonBytesMapKey(key)}>
           {t.leases.olderKey}: <KeyLink name={key} onChoose={onChoose} />{' '}
@@ -137,13 +139,15 @@ function LockCard({
 
 function Leases({ readOnly, onChoose }: { readOnly: boolean; onChoose: OnChoose }): JSX.Element {
   const [after, setAfter] = useState<string>();
+  const [filter, setFilter] = useState('');
   const { value, error, reload } = usePolling(
-    async (signal) => ({
-      ...(await callConsoleApi('leases', { after, limit: pageLeases }, signal)),
-      at: performance.now() / 1000,
-    }),
+    async (signal) => {
+      if (filter !== '') await new Promise((resolve) => setTimeout(resolve, typingPauseMs));
+      const found = await callConsoleApi('leases', { after, limit: pageLeases, filter }, signal);
+      return { ...found, at: performance.now() / 1000 };
+    },
     (found) => pollIntervalMs(found?.leases.length ?? 0),
-    after,
+    JSON.stringify([after, filter]),
   );
   const [revoking, setRevoking] = useState<Lease>();
   const now = useClockSeconds();
@@ -154,8 +158,7 @@ function Leases({ readOnly, onChoose }: { readOnly: boolean; onChoose: OnChoose 
   const formatTtl = ({ ttl }: Lease): string =>
     ttl < 0 ? t.key.expired : error === undefined ? formatSecondsAsDuration(ttl - age) : t.leases.unknown;
   const columns: readonly Column<Lease>[] = [
-    // The commands print IDs with leading zeros, and the filter searches this text.
-    { label: t.leases.id, sortKey: ({ id }) => id.padStart(16, '0'), cell: ({ id }) => <code>{id}</code> },
+    { label: t.leases.id, sortKey: ({ id }) => spellLeaseId(id), cell: ({ id }) => <code>{id}</code> },
     { label: t.leases.left, sortKey: ({ ttl }) => ttl, cell: formatTtl },
     {
       label: t.leases.granted,
@@ -164,7 +167,7 @@ function Leases({ readOnly, onChoose }: { readOnly: boolean; onChoose: OnChoose 
     },
     {
       label: t.leases.keys,
-      sortKey: ({ keys }) => keys.map(toDisplayString).join(' '),
+      sortKey: ({ keys, matchingKeys = [] }) => [...keys, ...matchingKeys].map(toDisplayString).join(' '),
       cell: (lease) => <LeaseKeys lease={lease} onChoose={onChoose} />,
     },
   ];
@@ -181,6 +184,7 @@ function Leases({ readOnly, onChoose }: { readOnly: boolean; onChoose: OnChoose 
             readOnly ? undefined : (lease) => [{ label: t.leases.revoke, danger: true, run: () => setRevoking(lease) }]
           }
           empty={t.leases.none}
+          onFilter={setFilter}
         />
       )}
       {value !== undefined && (
@@ -211,8 +215,16 @@ function Leases({ readOnly, onChoose }: { readOnly: boolean; onChoose: OnChoose 
   );
 }
 
+/** An ID as the commands print it, for the filter: with leading zeros, and a negative one also with its sign. */
+function spellLeaseId(id: string): string {
+  const signed = BigInt.asIntN(64, BigInt(`0x${id}`));
+  if (signed >= 0n) return id.padStart(16, '0');
+  const digits = (-signed).toString(16);
+  return `${id} -${digits} -${digits.padStart(15, '0')}`;
+}
+
 function LeaseKeys({
-  lease: { keys, keyCount, granted },
+  lease: { keys: firstKeys, matchingKeys = [], keyCount, granted },
   onChoose,
 }: {
   lease: Lease;
@@ -224,6 +236,7 @@ function LeaseKeys({
         {t.leases.marker}
       </span>
     );
+  const keys = keyCount > firstKeys.length && matchingKeys.length > 0 ? matchingKeys : firstKeys;
   return (
     <>
       {keys.map((key) => (

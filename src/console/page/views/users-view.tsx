@@ -147,7 +147,7 @@ function Roles({ found: { roles, users }, onChange }: { found: UsersResponse; on
   const permissionLines = ({ name: role, permissions }: Role): JSX.Element[] =>
     permissions.map(({ type, range }, i) => (
       <div key={i}>
-        <span class="badge">{t.users.types[type]}</span> <bdi class="mono">{rangeText(range)}</bdi>
+        <span class="badge">{t.users.types[type]}</span> <bdi class="mono long">{rangeText(range)}</bdi>
         {onChange !== undefined && (
           <RevokeButton
             label={t.users.changes.revoke(role, rangeText(range)).title}

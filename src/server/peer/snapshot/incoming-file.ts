@@ -70,7 +70,9 @@ export class IncomingStoreFile {
     const { file, write } = this.#options;
     this.#failed = true;
     const close = (): void => file.close();
-    if (!write([{ kind: 'unlink', path: file.path }], close)) close();
+    // Close the file after the queued writes, but before the unlink, which then frees its blocks off the event loop.
+    if (write([], close)) write([{ kind: 'unlink', path: file.path }], () => undefined);
+    else close();
   }
 
   /** Writes the current chunk. */

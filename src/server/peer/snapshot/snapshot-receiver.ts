@@ -57,8 +57,9 @@ export function receiveSnapshot(
     head = [];
     const opened = file;
     if (opened !== undefined) {
-      // Remove the file after the queued writes.
-      thread.submit([{ kind: 'unlink', path }], () => opened.close());
+      // Close the file after the queued writes, but before the unlink, which then frees its blocks off the event loop.
+      thread.submit([], () => opened.close());
+      thread.submit([{ kind: 'unlink', path }], () => undefined);
     }
     request.resume();
     done(error, undefined, position);

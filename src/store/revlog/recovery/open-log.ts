@@ -219,11 +219,11 @@ function readHeaders(
     const rest = chosen.slice(i);
     if (f.first > durable.segment && !rest.some((r) => r.generation !== 0 || hasDurableCommit(options, r)))
       return { headers, broken: rest };
-    const made = options.toleratesCorruption ? headerFromContent(options, f) : undefined;
-    if (made === undefined)
+    const rebuilt = options.toleratesCorruption ? headerFromContent(options, f) : undefined;
+    if (rebuilt === undefined)
       throw new StoreCorruptError({ path: f.path, offset: 0, what: 'segment header with a wrong checksum' });
     options.log.warn('a log segment has a corrupt header; the segment was read without the header', { path: f.path });
-    headers.push(made);
+    headers.push(rebuilt);
   }
   return { headers, broken: [] };
 }

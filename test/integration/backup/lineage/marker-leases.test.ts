@@ -31,7 +31,8 @@ afterEach(() => member.close());
 
 function invocation(...endpoints: readonly string[]): CommandInvocation {
   const flags = new ParsedFlags(allGlobalFlags);
-  flags.parse([`--endpoints=${endpoints.join(',')}`]);
+  // A test that waits for an unreachable endpoint never finishes.
+  flags.parse([`--endpoints=${endpoints.join(',')}`, '--command-timeout=1h']);
   return new CommandInvocation(
     { name: 'tsetcd', root: clientRootCommand, globals: allGlobalFlags, env: {} },
     { spec: clientRootCommand, parents: [] },
@@ -82,9 +83,6 @@ it('revoking marker leases skips leases that have keys or a different TTL', asyn
   }));
   const away = await ScriptedMember.start();
   await away.close();
-  const began = performance.now();
   await revokeMarkerLeases(clusterAccess(invocation(away.endpoint, member.endpoint)), [1n, 2n, 3n, 4n]);
   expect(revoked).toEqual([1n, 4n]);
-  // The unresponsive endpoint must not delay the revocation until the 5 s command timeout.
-  expect(performance.now() - began).toBeLessThan(4000);
 });

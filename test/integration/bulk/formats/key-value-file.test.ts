@@ -158,12 +158,9 @@ describe('openKeyValueFile', () => {
     ['a key named "end"', '{"end":true}\n', ['end=true@1']],
     ['a byte order mark before YAML', '\ufeff- key: a\n  value: 1\n', ['a=1@1']],
     ['CRLF line endings', '{"key":"a","value":"1"}\r\n{"key":"b","value":"2"}\r\n', ['a=1@1', 'b=2@2']],
-    ['CR line endings', '{"key":"a","value":"1"}\r{"key":"b","value":"2"}\r', ['a=1@1', 'b=2@2']],
-    ['a file that starts with CR', '\r{"key":"a","value":"1"}\r', ['a=1@2']],
     ['UTF-16', utf16('{"key":"a","value":"ü"}\n'), ['a=ü@1']],
     ['UTF-16BE', utf16('{"key":"a","value":"ü"}\n', true), ['a=ü@1']],
-    ['UTF-16LE without a BOM', utf16('A=1\nB=2\n').subarray(2), ['A=1@1', 'B=2@2']],
-    ['UTF-16BE without a BOM', utf16('A=1\n', true).subarray(2), ['A=1@1']],
+    ['a carriage return in a later value', 'key,value\na,"1\r2"\n', ['a=1\r2@2']],
   ])('reads %s', async (_what, content, rows) => {
     expect(await read(content)).toEqual(rows);
   });
@@ -382,11 +379,12 @@ describe('openKeyValueFile with invalid input', () => {
       withReason('invalidUtf8', `${name}:1:`),
     ],
     ['invalid UTF-8 in YAML', Buffer.from('a: 1\nb: \xff\n', 'latin1'), withReason('invalidUtf8', `${name}:2:`)],
-    [
-      'half of a UTF-16 character',
-      Buffer.concat([utf16('A=1\n'), Buffer.from([0])]),
-      withReason('invalidUtf16', 'UTF-16LE'),
-    ],
+    ['half of a UTF-16 character', Buffer.concat([utf16('A=1\n'), Buffer.from([0])]), withReason('invalidUtf16', name)],
+    ['UTF-16LE without a BOM', utf16('A=1\nB=2\n').subarray(2), withReason('invalidUtf8', `${name}:1:`)],
+    ['UTF-16BE without a BOM', utf16('\nA=1\n', true).subarray(2), withReason('invalidUtf8', `${name}:1:`)],
+    ['UTF-32', Buffer.from('fffe0000410000003d00000031000000', 'hex'), withReason('invalidUtf8', `${name}:1:`)],
+    ['CR line endings', 'A=1\rB=2\r', withReason('invalidLineEnds', `${name}:1:`)],
+    ['CR line endings in UTF-16', utf16('A=1\rB=2\r'), withReason('invalidLineEnds', `${name}:1:`)],
     ['a .env line without "="', 'A=1\nB\n', withReason('invalidEnvLine', `${name}:2:`)],
     ['an unquoted $VARIABLE in a .env file', 'A=1\nB=$HOME\n', withReason('ambiguousValue', `${name}:2:`)],
     ['two variables in one export', 'export A=1 B=2\n', withReason('ambiguousValue', 'one variable per line')],

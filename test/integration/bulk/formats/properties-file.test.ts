@@ -9,6 +9,7 @@ it.each([
   ['motd: build #12 is out', 'motd', 'build #12 is out'],
   ['db.url:jdbc:mysql://db/app?useSSL=false', 'db.url', 'jdbc:mysql://db/app?useSSL=false'],
   ["flag='N' ", 'flag', "'N' "],
+  ['# comment\ra=1\r', 'a', '1'],
   ['! comment\nurl https\\://a,\\\n   \\u00e4', 'url', 'https://a,ä'],
 ])('reads the property %j', async (text, key, value) => {
   expect(await readPairs('app.properties', text)).toEqual([[key, value]]);

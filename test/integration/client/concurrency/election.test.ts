@@ -158,3 +158,31 @@ it.each(['campaign', 'proclaim'] as const)('an earlier campaign does not undo a 
   await Promise.all(calls);
   expect(await client.getText(b.key!)).toBe('four');
 });
+
+it.each(['e/eu', 'e/eu/west', 'e//eu', 'e/permit-x'])('an election ignores the nested election %s', async (name) => {
+  const nested = new Election(await Session.create(client), name);
+  const observed = b.observe();
+  const first = observed.next();
+  await nested.campaign('nested');
+  // More than the second read for the leader lists.
+  for (let i = 0; i < 40; i++) await client.put(`${name}/${i}`, 'waiting');
+  expect(await leads()).toBeUndefined();
+  await a.campaign('global');
+  expect({ leader: await leads(), observed: String((await first).value?.value) }).toEqual({
+    leader: 'global',
+    observed: 'global',
+  });
+  await observed.return();
+});
+
+it.each(['e//1a', 'e/permit-2/1a', 'e/config', 'e/write/1799413002868139843'])(
+  'an election waits for the older key %s, as etcd does',
+  async (key) => {
+    await client.put(key, 'older', { ttl: 600 });
+    const elected = a.campaign('later').then(leads);
+    await until('the candidate', async () => (await candidates()) === 2);
+    expect(await leads()).toBe('older');
+    await client.delete(key);
+    expect(await elected).toBe('later');
+  },
+);

@@ -80,6 +80,6 @@ it("a candidate whose key was deleted does not block the session's next campaign
 
 it('locks of one session with similar names do not block each other', async () => {
   const locks = ['', 'x', 'x/', '/x', 'ä', 'a'].map((end) => new Mutex(session, name + end));
-  for (const lock of locks.reverse()) await lock.lock({ signal: AbortSignal.timeout(2000) });
+  for (const lock of locks.reverse()) await lock.lock();
   await Promise.all(locks.map((lock) => lock.unlock()));
 });

@@ -196,13 +196,15 @@ describe('clock offset estimation', () => {
       }),
     );
     const target = { text: endpoint, address: endpoint, secure: false, unix: false };
+    const beganMs = Date.now();
     const { clockAheadMs = NaN, code } = await probeHttp(target, '/', {
       client: { endpoints: [endpoint] },
-      probeTimeoutMs: 3000,
+      probeTimeoutMs: 30_000,
     });
+    const responseMs = Date.now() - beganMs;
     expect(code).toBe(200);
     // Allow for the response time and the Date header's one-second resolution.
-    expect(Math.abs(clockAheadMs - atLeast)).toBeLessThanOrEqual(aheadMs === 0 ? 0 : 1500);
+    expect(Math.abs(clockAheadMs - atLeast)).toBeLessThanOrEqual(aheadMs === 0 ? 0 : 1000 + responseMs);
   });
 });
 

@@ -1,8 +1,9 @@
 // Tests recipes when a write is applied but its response is lost. No item may be skipped or stay claimed unnoticed.
 import { expect, it } from 'vitest';
-import type { MethodDef } from '../../../../src/api/gen/methods.ts';
+import { AlarmRequest_AlarmAction as AlarmAction, AlarmType } from '../../../../src/api/gen/etcdserverpb.ts';
+import { Maintenance, type MethodDef } from '../../../../src/api/gen/methods.ts';
 import type { MessageInit } from '../../../../src/api/proto-io.ts';
-import { Code, RpcError } from '../../../../src/api/status.ts';
+import { Code, errors, RpcError } from '../../../../src/api/status.ts';
 import { EtcdError } from '../../../../src/client/errors.ts';
 import {
   Barrier,
@@ -22,6 +23,7 @@ import { memberForEach } from '../../../support/member-hooks.ts';
 class Lossy extends PassThroughLayer {
   lose: RegExp | undefined;
   lost = 0;
+  onLoss: (() => Promise<unknown>) | undefined;
 
   override async call<Req, Res>(
     method: MethodDef<Req, Res>,
@@ -39,6 +41,7 @@ class Lossy extends PassThroughLayer {
     if (lose === undefined || !written.some((key) => lose.test(key))) return answer;
     this.lose = undefined;
     this.lost++;
+    await this.onLoss?.();
     throw new EtcdError(new RpcError({ code: Code.Unavailable, message: 'connection lost' }), 'a');
   }
 }
@@ -100,6 +103,52 @@ it('dequeue returns the item when its first removal is lost on the way to the cl
   expect((await queue.dequeue()).text).toBe('a');
 });
 
+it.each([Queue, PriorityQueue])(
+  '%o dequeue returns the item when its response is lost, and leaves no key',
+  async (Kind) => {
+    const queue = new Kind(client, 'q');
+    for (const text of 'ab') await (queue instanceof Queue ? queue.enqueue(text) : queue.enqueue(text, 1));
+    layer.lose = /^q\//;
+    expect([(await queue.dequeue()).text, (await queue.dequeue()).text]).toEqual(['a', 'b']);
+    expect(layer.lost).toBe(1);
+    expect((await client.get('__q/take', { prefix: true })).kvs).toEqual([]);
+  },
+);
+
+it('dequeue does not mistake the removal by another process for its own', async () => {
+  const queue = new Queue(client, 'q');
+  for (const text of 'ab') await queue.enqueue(text);
+  loseNextRequest(() => new Queue(new Client(client.connection), 'q').dequeue());
+  expect((await queue.dequeue()).text).toBe('b');
+});
+
+it('dequeue throws if its response is lost and its claim may have expired', async () => {
+  const queue = new Queue(client, 'q');
+  for (const text of 'ab') await queue.enqueue(text);
+  layer.lose = /^q\//;
+  layer.onLoss = async () => client.revokeLease((await client.list('__q/taker/'))[0]!.lease);
+  await expect(queue.dequeue()).rejects.toThrow('connection lost');
+  expect((await queue.dequeue()).text).toBe('b');
+});
+
+it('dequeue returns the item whose removal has exceeded the quota', async () => {
+  const queue = new Queue(client, 'q');
+  for (const text of 'ab') await queue.enqueue(text);
+  layer.lose = /^q\//;
+  layer.onLoss = () => Promise.reject(new EtcdError(new RpcError(errors.noSpace), 'a'));
+  expect([(await queue.dequeue()).text, layer.lost]).toEqual(['a', 1]);
+});
+
+it('dequeue drains a full cluster, also with a lease from before', async () => {
+  const queue = new Queue(client, 'q');
+  for (const text of 'abc') await queue.enqueue(text);
+  await queue.dequeue();
+  const memberID = (await client.status()).header!.memberId;
+  await client.call(Maintenance.alarm, { memberID, alarm: AlarmType.NOSPACE, action: AlarmAction.ACTIVATE });
+  expect([(await queue.dequeue()).text, (await queue.dequeue()).text]).toEqual(['b', 'c']);
+  await client.call(Maintenance.alarm, { memberID, alarm: AlarmType.NOSPACE, action: AlarmAction.DEACTIVATE });
+});
+
 it.each([
   ['Barrier.hold', () => new Barrier(client, 'b').hold()],
   ['PriorityQueue.enqueue', () => new PriorityQueue(client, 'q').enqueue('a', 1)],
@@ -111,7 +160,7 @@ it.each([
 function loseNextRequest(meanwhile?: () => Promise<unknown>): void {
   const call = layer.call.bind(layer);
   layer.call = async (method, request, options) => {
-    if (!isWriteRequest(method, request)) return call(method, request, options);
+    if (method.name !== 'Txn' || !isWriteRequest(method, request)) return call(method, request, options);
     layer.call = call;
     await meanwhile?.();
     throw new EtcdError(new RpcError({ code: Code.Unavailable, message: 'connection lost' }), 'a');

@@ -130,3 +130,10 @@ it('the error for a user with only the grants for format 1 names the new prefix,
   await expect(new Queue(client, 'app/jobs').take(await Session.create(client))).rejects.toThrow('"app/__jobs/"');
   expect(await client.getText('app/jobs/17')).toBe('job');
 });
+
+it('dequeue needs permission for only the items, and causes no denial', async () => {
+  const client = await connectWorker(['jobs/']);
+  const denied = recordDenials(client);
+  expect((await new PriorityQueue(client, 'jobs').dequeue()).text).toBe('job');
+  expect(denied).toEqual([]);
+});

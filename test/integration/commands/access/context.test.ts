@@ -127,6 +127,8 @@ describe('the contexts file', () => {
     ['{"contexts":{"a":{"protected":"yes"}}}', 0o600, 'settingNotBoolean', '"protected"'],
     ['{"contexts":{"a":{"endpoint":"x"}}}', 0o600, 'unknownSetting', '"endpoint"'],
     ['{"contexts":{"a":{"endpoints":1}}}', 0o600, 'settingNotString', '"endpoints"'],
+    ['{"current-context":"a","contexts":{"a":{}}}', 0o600, 'unknownSetting', '"current-context"'],
+    ['{"current":1,"contexts":{"1":{}}}', 0o600, 'settingNotString', '"current"'],
     ['{', 0o600, 'invalidJson', 'JSON'],
     ['{\n"contexts": {\n// mine\n}}', 0o600, 'invalidJson', 'line 3'],
     [`${' '.repeat(1024 * 1024 + 1)}`, 0o600, 'invalidContextsFile', ''],

@@ -117,14 +117,20 @@ it.each(Object.entries(applying))(
 
 it.each([
   ['diff app/ --other-endpoints $ENDPOINT', '`diff app/ shop/app/`'],
-  ['snapshot save all.db', 'whole cluster'],
-  ['backup run --to backups', 'whole cluster'],
   ['lease list', 'whole cluster'],
 ])('`%s` also warns of an inherited namespace', async (line, advice) => {
   const running = asRoot(line, { ETCDCTL_NAMESPACE: 'shop/' });
   await running.done;
   expect(running.stderr.match(/^Warning: --namespace.*/gm)).toEqual([expect.stringContaining(advice)]);
 });
+
+it.each(['snapshot save all.db', 'backup run --to backups', 'compaction 1'])(
+  '`%s` refuses an inherited namespace',
+  async (line) => {
+    const { code, stderr } = await asRoot(line, { ETCDCTL_NAMESPACE: 'shop/' }).done;
+    expect({ code, stderr }).toEqual({ code: 128, stderr: expect.stringContaining("set ETCDCTL_NAMESPACE='*'") });
+  },
+);
 
 it.each(['snapshot save refused.db', 'backup run --to refused', 'compaction 1'])(
   '`%s` refuses the flag, and runs as it advises',

@@ -80,7 +80,7 @@ it.each([
   'member list',
   'doctor',
   'doctor --deep',
-  'top --once --interval=500ms',
+  'top --once',
   '__complete get bil',
   '__complete lease revoke ',
   '__complete user get ',
@@ -143,7 +143,7 @@ it("a denied RWMutex is listed with the lock's prefix, and not with its one-time
 });
 
 it.each([
-  ['get billing/secret', { needs: 'read access to the key "billing/secret"', grant: { role: 'web' } }],
+  ['get billing/secret', { needs: 'read access to the key "billing/secret"', grant: { isNewRole: true } }],
   ['lock billing/job -- true', { grant: { range: 'the prefix "billing/job/"' } }],
   ['lock billing/job --limit 2 -- true', { grant: { range: 'the prefix "billing/job/"' } }],
   ['elect billing/vote me', { grant: { range: 'the prefix "billing/vote/"' } }],

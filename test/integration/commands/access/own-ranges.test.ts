@@ -67,7 +67,7 @@ it.each(['tree billing/', 'tree *', 'get --prefix', 'find --namespace billing/',
 );
 
 it('top watches the readable keys', async () => {
-  const { stdout } = await run('top --once --interval=500ms -w json');
+  const { stdout } = await run('top --once -w json');
   expect(JSON.parse(stdout).changes).toEqual({ keys: [], prefixes: [] });
 });
 

@@ -135,7 +135,7 @@ describe('user and role commands', () => {
     [['compaction', '30', '--physical'], 'compacted revision 30', { revision: 30, physical: true }],
     [['auth', 'disable'], 'Authentication Disabled', {}],
   ])('%j sends the expected request and prints the result', async (words, said, request) => {
-    const result = await line(words, { stdin: '  secret more\nrest\n' });
+    const result = await line(words, { stdin: '  secret \nrest\n' });
     expect(result).toMatchObject({ code: 0, stdout: `${said}\n`, stderr: '' });
     expect(requests).toHaveLength(1);
     expect(requests[0]).toMatchObject(request);

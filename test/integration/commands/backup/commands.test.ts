@@ -1,5 +1,5 @@
 // Tests creating, listing, inspecting, fetching and pruning backups in a directory.
-import { generateIdentity, identityToRecipient } from 'age-encryption';
+import { generateX25519Identity, identityToRecipient } from 'age-encryption';
 import {
   copyFileSync,
   existsSync,
@@ -20,7 +20,7 @@ import * as confirm from '../../../../src/commands/cli/terminal/confirm.ts';
 import { runCli, CliFixture, type CliOptions, type CliResult } from '../../../support/command-line.ts';
 import { referenceProgram, run, scratch } from '../../../support/member.ts';
 import { unreachableEndpoint } from '../../../support/unreachable-endpoint.ts';
-import { sleep } from '../../../support/wait.mjs';
+import { sleep, until } from '../../../support/wait.mjs';
 import { exitsWith, withReason } from '../../../support/error-reason.ts';
 
 let cli: CliFixture;
@@ -224,7 +224,7 @@ describe('backups encrypted for an age recipient', () => {
   const identity = (): string => `--identity-file=${at('identity')}`;
 
   it('are written with only the public key, and read with the identity file', async () => {
-    const secret = await generateIdentity();
+    const secret = await generateX25519Identity();
     const recipient = await identityToRecipient(secret);
     writeFileSync(at('identity'), `# created: today\n${secret}\n`);
     writeFileSync(at('recipients'), `# the safe\n\n${recipient}\n`);
@@ -446,7 +446,7 @@ describe('backup run', () => {
     await expect.poll(() => namesIn('every').length, { timeout: 30_000 }).toBeGreaterThan(1);
     // Simulate an unmounted backup disk.
     renameSync(at('every'), at('elsewhere'));
-    await sleep(2500);
+    await until('a backup to fail', () => running.stderr.includes(`${at('every')} is not there`));
     running.interrupt();
     expect(await running.done).toMatchObject({
       code: 0,

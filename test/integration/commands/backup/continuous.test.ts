@@ -23,6 +23,7 @@ afterEach(() => {
 const flagsFor = (dir: string, endpoints: readonly string[]): object => ({
   has: () => false,
   given: () => false,
+  source: () => 'default',
   bool: (name: string) => name === 'insecure-transport',
   int: () => 0,
   duration: () => 0,

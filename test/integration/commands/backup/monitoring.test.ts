@@ -40,7 +40,7 @@ it.each([
   [['--listen-metrics-urls=2382'], 128],
 ])('a long-running `backup run` exits immediately on the invalid flags %j', async (words, code) => {
   for (const mode of ['--continuous', '--every=1h'])
-    expect((await cli.run(['backup', 'run', `--to=${newDir()}`, mode, ...words])).code).toBe(code);
+    expect((await cli.run([`--to=${newDir()}`, 'backup', 'run', mode, ...words])).code).toBe(code);
 });
 
 it('`backup run --every` exits with status 128 on an invalid endpoint', async () => {

@@ -53,6 +53,7 @@ beforeAll(async () => {
   const flags = {
     has: () => false,
     given: () => false,
+    source: () => 'default',
     bool: (name: string) => name === 'insecure-transport',
     int: () => 0,
     duration: () => 0,

@@ -8,7 +8,7 @@ import {
   resolveUserAndPassword,
 } from '../../../../src/commands/cli/connection/client-options.ts';
 import { ParsedFlags } from '../../../../src/commands/cli/flags/flags.ts';
-import { allGlobalFlags } from '../../../../src/commands/cli/flags/globals.ts';
+import { allGlobalFlags, globalFlags } from '../../../../src/commands/cli/flags/globals.ts';
 import {
   deleteContextToken,
   openContextTokenStore,
@@ -73,6 +73,28 @@ describe('TLS flags', () => {
   beforeAll(() => {
     ca = new TestCA(join(dir, 'ca'));
     [one, other] = [ca.issue('one'), ca.issue('other')];
+  });
+
+  it('refuse an incomplete login beside a certificate, except under the name etcdctl', async () => {
+    const certificate = [`--cert=${one.cert}`, `--key=${one.key}`];
+    for (const login of [
+      ['--user=ci:'],
+      ['--user=:secret'],
+      ['--user=:'],
+      ['--password=secret'],
+      ['--user=', '--password='],
+      ['--user=', '--password-file=f'],
+      ['--password-command=true'],
+      ['--auth-jwt-token='],
+    ]) {
+      await expect(options(...certificate, ...login), login.join(' ')).rejects.toThrow(withReason('incompleteLogin'));
+      expect(await refused(`--cacert=${ca.ca}`, ...login)).toBe('taken');
+    }
+    for (const login of [[], ['--user='], ['--user=ci:secret', '--auth-jwt-token='], ['--auth-jwt-token=t']])
+      expect(await refused(...certificate, ...login), login.join(' ')).toBe('taken');
+    const asEtcdctl = new ParsedFlags(globalFlags);
+    asEtcdctl.parse([...certificate, '--user=ci:']);
+    expect(await clientOptionsFromFlags(asEtcdctl)).not.toHaveProperty('username');
   });
 
   it('load the certificate files and enable TLS', async () => {

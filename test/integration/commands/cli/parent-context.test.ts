@@ -89,6 +89,26 @@ describe('while the context prod is current', () => {
     ] as const)
       expect(await failure(await readChildEnv('shell', env, `lock l ${flag} -- env\n`))).toEqual(refusal);
   });
+
+  it.each([
+    ['--context prod lock l', 'TSETCD_CONTEXT'],
+    ['--endpoints @prod lock l', 'TSETCD_CONTEXT'],
+    ['--context prod exec none/ --min-keys 0', 'TSETCD_CONTEXT'],
+  ])('a child of `%s` does not replace the dropped %s by the current context', async (parent, variable) => {
+    const env = await readChildEnv(parent, { [variable]: 'staging' });
+    expect(await failure(env)).toEqual(exitsWith(128, 'contextOfParent', 'overrides the variable'));
+    expect(await failure(await readChildEnv('--context prod lock inner', env))).toEqual(refusal);
+    expect(await readWhere(env, ' --context staging')).toBe('staging');
+  });
+
+  it('a child of a line of `shell` keeps a variable only if the flag repeats it', async () => {
+    const readEnv = (env: NodeJS.ProcessEnv, flag: string) => readChildEnv('shell', env, `lock l ${flag} -- env\n`);
+    const env = { ETCDCTL_ENDPOINTS: endpoints['staging'] };
+    expect(await failure(await readEnv(env, '--endpoints @prod'))).toEqual(refusal);
+    expect(await readWhere(await readEnv(env, '--endpoints @staging'))).toBe('staging');
+    const both = { ETCDCTL_CONTEXT: 'staging', TSETCD_CONTEXT: 'prod' };
+    expect(await failure(await readEnv(both, '--context prod'))).toEqual(refusal);
+  });
 });
 
 describe('while no context is current', () => {

@@ -193,7 +193,7 @@ describe('control characters in terminal output', () => {
     ['endpoint hashkv'],
     ['defrag'],
     ['doctor'],
-    ['top', '--once', '--interval=500ms'],
+    ['top', '--once'],
     ['member add', evil, peerUrls, '--learner', '--dry-run'],
     ['member update', 'MEMBER', peerUrls, '--dry-run'],
     ['member promote', 'MEMBER', '--dry-run'],

@@ -28,6 +28,7 @@ describe('extra arguments', () => {
     [['get', 'words', 'a', 'b'], undefined],
     [['txn'], '\nput words a b\n\n\n'],
     [['put', 'words', 'issue', '#42'], undefined],
+    [['put', 'words', '#!/bin/sh', '#', 'note'], undefined],
     [['txn'], '\n\nget words a b\n\n'],
   ])('of %j are an error, except as etcdctl', async (words, stdin) => {
     await cli.put({ words: 'before' });
@@ -36,19 +37,13 @@ describe('extra arguments', () => {
     expect(await cli.run(words, { stdin, program: 'etcdctl' })).toMatchObject({ code: 0, stderr: '' });
   });
 
-  it('may be a comment that begins with a lone #', async () => {
-    await cli.ok(['put', 'c/line', '1', '#', 'why']);
-    await cli.ok(['txn'], { stdin: '\nput c/txn 2 # why\n\n\n' });
-    expect(await cli.pairs('c/')).toEqual({ 'c/line': '1', 'c/txn': '2' });
-  });
-
-  it('of del are a range only with --range, in a dry run, or in a transaction', async () => {
+  it('of del are a range only with --range, or in a dry run', async () => {
     await cli.put({ 'r/1': '', 'r/2': '', 'r/3': '' });
     for (const flags of [[], ['--yes'], ['--max-deletes=9']])
       expect(await cli.failure(['del', 'r/', 'r0', ...flags])).toEqual(exitsWith(128, 'rangeFlagRequired', '--range'));
     expect(await cli.ok(['del', 'r/', 'r0', '--dry-run'])).toContain('3 keys');
     expect(await cli.ok(['del', 'r/', 'r/2', '--range'])).toBe('1\n');
-    expect(await cli.ok(['txn'], { stdin: '\ndel r/ r0\n\n\n' })).toBe('SUCCESS\n\n2\n');
+    expect(await cli.ok(['txn'], { stdin: '\ndel r/ r0 --range\n\n\n' })).toBe('SUCCESS\n\n2\n');
   });
 
   it.each(['put s/a {"port": 80}\n', 'put s/a "unclosed\n', 'txn\n\nput s/a b c\n\n\n'])(

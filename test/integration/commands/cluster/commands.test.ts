@@ -195,15 +195,38 @@ describe('snapshot save', () => {
     expect(await runCli(['util', 'snapshot', 'status', file])).toMatchObject({ code: 0 });
     expect(await cli.fails(['snapshot', 'save', join(dir, 'no/snap.db')])).toMatchObject({ code: 5 });
     expect(await cli.fails(['snapshot', 'save'])).toMatchObject({ code: 128 });
-    const [endpoint = ''] = cli.member.endpoints;
-    expect(await runCli(['snapshot', 'save', file, `--endpoints=${endpoint},${endpoint}`])).toMatchObject({
-      code: 5,
-    });
     writeFileSync(file, 'old');
     expect(
       await runCli(['snapshot', 'save', file, `--endpoints=${unreachableEndpoint}`, '--command-timeout=300ms']),
     ).toMatchObject({ code: 5 });
     expect([readdirSync(dir), readFileSync(file, 'utf8')]).toEqual([['snap.db'], 'old']);
+  });
+
+  describe('with several endpoints', () => {
+    const save = (endpoints: readonly string[], program = 'tsetcd') =>
+      runCli(['snapshot', 'save', join(dir, 'snap.db'), `--endpoints=${endpoints.join()}`, '--command-timeout=2s'], {
+        program,
+      });
+
+    it('chooses a member that responds, and names it', async () => {
+      expect(await save([unreachableEndpoint, ...cli.member.endpoints])).toMatchObject({
+        code: 0,
+        stdout: expect.stringMatching(/^Snapshot saved at /),
+        stderr: `Saving the snapshot of ${cli.member.endpoints[0]}\n`,
+      });
+      expect(await runCli(['util', 'snapshot', 'status', join(dir, 'snap.db')])).toMatchObject({ code: 0 });
+    });
+
+    it('fails with status 5 if none responds', async () => {
+      expect(await save([unreachableEndpoint, unreachableEndpoint])).toMatchObject({ code: 5, stdout: '' });
+    });
+
+    it('is refused under the name etcdctl', async () => {
+      expect(await save([unreachableEndpoint, ...cli.member.endpoints], 'etcdctl')).toMatchObject({
+        code: 5,
+        stderr: expect.stringContaining('one selected node'),
+      });
+    });
   });
 });
 

@@ -3,7 +3,7 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Member } from '../../../../src/api/gen/etcdserverpb.ts';
 import { Auth, Cluster, Maintenance } from '../../../../src/api/gen/methods.ts';
 import { Code, errors, RpcError, type Status } from '../../../../src/api/status.ts';
@@ -134,7 +134,7 @@ describe('`cluster replace` of a running member', () => {
     });
     const lists = (): number =>
       one.requests.slice(one.requests.indexOf('MemberAdd')).filter((name) => name === 'MemberList').length;
-    await vi.waitFor(() => expect(lists()).toBeGreaterThan(3), 20_000);
+    await expect.poll(lists).toBeGreaterThan(3);
     expect(ids()).toEqual(['1 m1', '2 m2', '3 m3', '4 m4, a learner']);
     openDoor(newUrl);
     expect((await line.done).code).toBe(0);

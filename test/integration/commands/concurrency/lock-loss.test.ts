@@ -4,10 +4,12 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { Auth, Lease } from '../../../../src/api/gen/methods.ts';
-import { connect } from '../../../../src/client/index.ts';
+import { Client, connect } from '../../../../src/client/index.ts';
+import { clientClock } from '../../../../src/client/timers.ts';
 import { Txn } from '../../../../src/client/txn.ts';
 import { Session } from '../../../../src/client/concurrency/session.ts';
 import { CliFixture } from '../../../support/command-line.ts';
+import { Relay } from '../../../support/net/relay.ts';
 import { scratch } from '../../../support/scratch.ts';
 import { delayLogins } from '../../../support/recovery/slow-login.ts';
 import { until } from '../../../support/wait.mjs';
@@ -165,4 +167,55 @@ it('`lock` gives up releasing its lock in an outage, however long --command-time
   await own.close();
   writeFileSync(flag, '');
   expect(await held.done).toMatchObject({ code: 0, stderr: expect.stringContaining('could not be released') });
+});
+
+it('`lock` does not start its command if the first renewal leaves no time', async () => {
+  const { keepLease } = Client.prototype;
+  vi.spyOn(Client.prototype, 'keepLease').mockImplementation(function (this: Client, ...args) {
+    const kept = keepLease.apply(this, args);
+    // As after a response that took nearly the whole TTL. The session's own lease, of 600 s, stays valid.
+    const deadline = { get: () => clientClock.mono() + 200, set: () => undefined };
+    if (args[1] !== 600) Object.defineProperty(kept, 'deadline', deadline);
+    return kept;
+  });
+  const failure = await cli.failure(['lock', 'overdue', '--ttl=600', '--', 'true']);
+  expect(failure).toEqual(exitsWith(75, 'lockLost', 'could not be renewed in time, so the command was not started'));
+});
+
+it('`lock` names all its modes after an invalid --kill-mode', async () => {
+  const result = await cli.run(['lock', 'l', '--kill-mode=all', '--', 'true']);
+  expect(result).toMatchObject({ code: 128, stderr: expect.stringContaining('on-loss, control-group or mixed') });
+});
+
+it.each([
+  ['lock', 'gap'],
+  ['elect', 'gap', 'me'],
+])('`%s` leaves no key when it is interrupted during a gap of over a second', async (...words) => {
+  await cli.member.client.delete('gap/', { prefix: true });
+  await cli.member.client.put('gap/1', '', { ttl: 600 });
+  const relay = await Relay.start(cli.member.endpoints[0]!);
+  onTestFinished(() => relay.close());
+  const { close } = Session.prototype;
+  vi.spyOn(Session.prototype, 'close').mockImplementation(function (this: Session, options) {
+    setTimeout(() => relay.heal(), 1500);
+    return close.call(this, options);
+  });
+  const waiter = cli.start(words, { env: { ETCDCTL_ENDPOINTS: relay.endpoint } });
+  await until('the waiter', async () => Object.keys(await cli.pairs('gap/')).length === 2);
+  relay.disconnect();
+  waiter.interrupt();
+  expect(await waiter.done).toMatchObject({ code: 1 });
+  expect(await cli.pairs('gap/')).toEqual({ 'gap/1': '' });
+});
+
+it.each([
+  ['tsetcd', 'global'],
+  ['etcdctl', 'nested'],
+] as const)('`%s elect --listen` names the %s leader beside a nested election', async (program, leader) => {
+  await cli.member.client.put(`${program}/eu/1a`, 'nested', { ttl: 600 });
+  await cli.member.client.put(`${program}/1b`, 'global', { ttl: 600 });
+  const listener = cli.start(['elect', '--listen', program], { program });
+  await listener.waitForOutput(/nested|global/);
+  listener.interrupt();
+  expect((await listener.done).stdout).toMatch(new RegExp(`^\\S+\\n${leader}\\n$`));
 });

@@ -1,6 +1,6 @@
 // Tests `lock --once-per`, and the statuses of `lock` with that flag or `--conflict-exit-code`.
 import { readFileSync } from 'node:fs';
-import { beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { readLastRun, writeLastRun } from '../../../../src/bulk/locks/last-run.ts';
 import { Session } from '../../../../src/client/concurrency/session.ts';
 import { CommandInvocation } from '../../../../src/commands/cli/invocation.ts';
@@ -14,6 +14,7 @@ let cli: CliFixture;
 beforeAll(async () => void (cli = await CliFixture.open({ 'bcrypt-cost': 4 })));
 beforeEach(async () => void (await cli.member.client.delete('', { prefix: true })));
 const lock = (flags: string, job = 'echo ran'): string[] => ['lock', ...flags.split(' '), '--', ...job.split(' ')];
+const oldest = { prefix: true, sort: { by: 'CREATE', order: 'ASCEND' } } as const;
 const minutesAgo = (minutes: number): string => new Date(Date.now() - minutes * 60_000).toISOString();
 
 async function holdLock(name: string): Promise<void> {
@@ -41,6 +42,18 @@ describe('--once-per', () => {
       stdout: 'ran\n',
       stderr: expect.stringContaining('future'),
     });
+  });
+
+  it('lets a caller that has waited for several periods stand for those behind it', async () => {
+    await holdLock('job');
+    vi.useFakeTimers({ toFake: ['Date'], now: Date.UTC(2027, 0, 1) });
+    onTestFinished(() => void vi.useRealTimers());
+    const waiter = cli.start(lock('job --once-per 1h'));
+    await until('the waiter', async () => Object.keys(await cli.pairs('job/')).length === 2);
+    vi.setSystemTime(Date.UTC(2027, 0, 1, 4, 30));
+    await cli.member.client.delete((await cli.member.client.get('job/', oldest)).kvs[0]!.key);
+    expect(await waiter.done).toMatchObject({ code: 0, stdout: 'ran\n' });
+    expect(await cli.pairs('')).toEqual({ 'job.last-run': '2027-01-01T04:00:00.000Z' });
   });
 
   it('refuses a value that is not a time, and releases the lock', async () => {

@@ -202,7 +202,7 @@ describe('import', () => {
     expect((await cli.run(['import'], { stdin: lines(many(20, 'w/', 'new')) })).stderr).not.toContain('more\n');
   });
 
-  it('splits many keys into transactions, even with a low --max-txn-ops', async () => {
+  it('writes many keys as one revision, and in batches with a low --max-txn-ops', async () => {
     const small = await CliFixture.open({ 'max-txn-ops': 3 });
     try {
       const pairs = many(205, 'n/');
@@ -210,19 +210,18 @@ describe('import', () => {
         expect(await one.ok(['import'], { stdin: lines(pairs) })).toContain('created 205, changed 0\n');
         expect(await one.pairs('n/')).toEqual(pairs);
       }
-      // Each transaction writes up to 100 keys and creates one revision.
       const { kvs } = await cli.member.client.get('n/', { prefix: true });
-      expect(new Set(kvs.map((kv) => kv.modRevision)).size).toBe(3);
+      expect(new Set(kvs.map((kv) => kv.modRevision)).size).toBe(1);
     } finally {
       await small.close();
     }
   });
 
   it('splits large values across transactions', async () => {
-    const value = 'v'.repeat(300 * 1024);
-    await cli.ok(['import'], { stdin: lines({ a: value, b: value, c: value }) });
+    const value = 'v'.repeat(350 * 1024);
+    await cli.ok(['import'], { stdin: lines({ a: value, b: value, c: value, d: value, e: value }) });
     const { kvs } = await cli.member.client.get('', { prefix: true });
-    expect(kvs.map((kv) => kv.modRevision - (kvs[0]?.modRevision ?? 0))).toEqual([0, 0, 1]);
+    expect(kvs.map((kv) => kv.modRevision - (kvs[0]?.modRevision ?? 0))).toEqual([0, 0, 1, 1, 2]);
   });
 
   it('recreates leases, drops them or skips leased keys according to --leases', async () => {
@@ -374,12 +373,12 @@ describe('apply', () => {
     });
   });
 
-  it('splits 201 keys into three transactions', async () => {
+  it('writes 201 keys as one revision', async () => {
     write({ 'a.json': JSON.stringify(many(201, 'm/')) });
     expect(await cli.ok(['apply', '-f', folder])).toBe('created 201\n');
     expect(Object.keys(await cli.pairs('m/'))).toHaveLength(201);
     const { kvs } = await cli.member.client.get('m/', { prefix: true });
-    expect(new Set(kvs.map((kv) => kv.modRevision)).size).toBe(3);
+    expect(new Set(kvs.map((kv) => kv.modRevision)).size).toBe(1);
     expect(await cli.ok(['apply', '-f', folder])).toBe('nothing to do\n');
   });
 
@@ -389,7 +388,7 @@ describe('apply', () => {
     const { stderr, code } = await cli.run(['apply', '-f', folder, '--prune=p/'], { terminal: true, stdin: '\n' });
     expect(code).toBe(0);
     expect(stderr).toContain('This will create 1, delete 21:\n  + p/kept\n  - p/0000\n');
-    expect(stderr).toMatch(/ {2}- p\/0018\n {2}… and 2 more\nContinue\? \[y\/N\] $/);
+    expect(stderr).toMatch(/ {2}- p\/0018\n {2}… and 2 more\nAnswer d to see the values\.\nContinue\? \[y\/N\] $/);
     expect(Object.keys(await cli.pairs('p/'))).toHaveLength(21);
     expect(
       (await cli.run(['apply', '-f', folder, '--prune=p/', '--max-deletes=21', '--yes'], { terminal: true })).stdout,
@@ -506,13 +505,12 @@ describe('copy and rename', () => {
       expect(await cli.fails(['copy', ...args])).toMatchObject({ code: 128 });
   });
 
-  it('rename splits 101 keys into three transactions', async () => {
+  it('rename moves 101 keys in one revision', async () => {
     await cli.put(many(101, 'a/'));
     expect(await cli.ok(['rename', 'a/', 'b/'])).toBe('moved 101\n');
     expect(await cli.pairs('')).toEqual(many(101, 'b/'));
     const { kvs } = await cli.member.client.get('b/', { prefix: true });
-    // Each key takes a put and a delete, and a transaction holds 100 operations.
-    expect(new Set(kvs.map((kv) => kv.modRevision)).size).toBe(3);
+    expect(new Set(kvs.map((kv) => kv.modRevision)).size).toBe(1);
   });
 });
 
@@ -648,7 +646,7 @@ describe('diff', () => {
     expect(await cli.failure(['diff', 'a'])).toEqual(exitsWith(128, 'nothingToCompare'));
     expect(await cli.fails(['diff', 'a', 'b', 'c'])).toMatchObject({ code: 128 });
     expect(await cli.failure(['diff', '--rev=-1'])).toEqual(exitsWith(128, 'flagOutOfRange', '--rev'));
-    expect(await cli.fails(['diff', 'a', 'b', '-w', 'table'])).toMatchObject({ code: 4 });
+    expect(await cli.fails(['diff', 'a', 'b', '-w', 'protobuf'])).toMatchObject({ code: 4 });
   });
 
   it('--decode prints only the changed lines with context', async () => {
@@ -694,14 +692,18 @@ describe('history, du and find', () => {
     });
     expect(await cli.fails(['history', ''])).toMatchObject({ code: 128 });
     expect(await cli.fails(['history', 'a', 'b'])).toMatchObject({ code: 128 });
-    expect(await cli.fails(['history', 'a', '-w', 'table'])).toMatchObject({ code: 4 });
+    expect(await cli.fails(['history', 'a', '-w', 'protobuf'])).toMatchObject({ code: 4 });
   });
 
   it('history prints the surviving version after a compaction at the latest revision', async () => {
     const last = await cli.put({ h: '1', other: 'x' });
     await cli.member.client.compact(last);
     expect(await history('h')).toBe(`${last - 1}  put  version 1  T  1\n`);
-    expect(await cli.ok(['history', 'h', `--to-rev=${last - 2}`])).toBe('');
+    expect(await cli.run(['history', 'h', `--to-rev=${last - 2}`])).toMatchObject({
+      code: 0,
+      stdout: '',
+      stderr: expect.stringContaining('are compacted'),
+    });
     expect(await cli.failure(['undelete', 'h'])).toEqual(exitsWith(1, 'keyExists'));
   });
 

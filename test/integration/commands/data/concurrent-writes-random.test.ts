@@ -16,6 +16,7 @@ const keys = 24;
 const dir = scratch().dir;
 const file = join(dir, 'wanted.json');
 const names = Array.from({ length: keys }, (_, i) => String(10 + i));
+const batchesWarning = /^warning: the changes did not fit into one revision.*\n/i;
 
 let cli: CliFixture;
 beforeAll(async () => {
@@ -149,7 +150,8 @@ it.each(Object.keys(jobs).flatMap((name) => Array.from({ length: rounds }, (_, i
       await forEachHistoryEvent(client, { key: all, rangeEnd: all }, { from, to, timeoutMs: 10_000 }, see);
     // The command must report every key that it skipped.
     const named = [...result.stderr.matchAll(/^ {2}(\S+)$/gm)].map(([, key = '']) => key);
-    expect(result.code, result.stderr).toBe(result.stderr === '' || result.stderr === 'nothing was changed\n' ? 0 : 1);
+    const errors = result.stderr.replace(batchesWarning, '');
+    expect(result.code, result.stderr).toBe(errors === '' || errors === 'nothing was changed\n' ? 0 : 1);
     for (const key of named) expect(ours.has(key), `${key} was left alone`).toBe(false);
 
     if (ofOneKey.includes(name)) {
@@ -159,7 +161,8 @@ it.each(Object.keys(jobs).flatMap((name) => Array.from({ length: rounds }, (_, i
     }
     // Without concurrent writes, a second run completes the job, and a third has nothing to do.
     const before = await cli.pairs('');
-    expect(await cli.run(job.words)).toMatchObject({ code: 0, stderr: '' });
+    const { code, stderr } = await cli.run(job.words);
+    expect({ code, stderr: stderr.replace(batchesWarning, '') }).toEqual({ code: 0, stderr: '' });
     expect(await cli.pairs('')).toEqual(job.result(before));
     expect(await cli.ok(job.words)).toMatch(/nothing to do|created 0, changed 0/);
   },

@@ -59,13 +59,14 @@ describe('a key written concurrently by another client', () => {
     expect(await cli.pairs('')).toEqual({ a: '1', b: 'theirs', c: '3' });
   });
 
-  it('is skipped by `apply` and `copy`', async () => {
+  it('makes `apply` write nothing, and is skipped by `copy`', async () => {
     const file = join(dir, 'a.env');
-    writeFileSync(file, 'A=1\nB=2\n');
+    writeFileSync(file, 'A=1\nB=2\nC=3\n');
     before(once(writes), () => cli.put({ A: 'theirs', B: 'theirs' }));
     const applied = await cli.run([jsonErrors, 'apply', '-f', file]);
-    expect([applied.stdout, listed(applied)]).toEqual(['nothing to do\n', ['  A', '  B']]);
-    expect(parseFailure(applied)).toEqual(exitsWith(1, 'changedKeysSkipped', 2));
+    expect([applied.stdout, listed(applied)]).toEqual(['', ['  A', '  B']]);
+    expect(parseFailure(applied)).toEqual(exitsWith(1, 'keyChanged'));
+    expect(await cli.pairs('')).toEqual({ A: 'theirs', B: 'theirs' });
     vi.restoreAllMocks();
     await cli.put({ 'from/a': '1', 'from/b': '2' });
     before(once(writes), () => cli.put({ 'to/b': 'theirs' }));

@@ -31,10 +31,13 @@ describe.each([
   { line: 'rollback db/ --to START', result: { 'db/config': 'good' }, key: 'db/leader' },
   { line: 'copy db/ new/', result: { 'new/config': 'bad' }, key: 'new/leader' },
 ])('`$line`', ({ line, stdin, result, key }) => {
-  it('skips and names a leased key, and does the rest', async () => {
+  it('skips a leased key, and does the rest; a prune names it only in a dry run', async () => {
+    const named = /^Warning: 1 key skipped.*--include-leased.*\n {2}db\/leader\n$/;
+    const counted = /^Warning: 1 key skipped.*--include-leased.*\n$/;
+    expect((await run(`${line} --dry-run`, stdin)).stderr).toMatch(named);
     expect(await run(line, stdin)).toMatchObject({
       code: 0,
-      stderr: expect.stringMatching(/^Warning: 1 key skipped.*--include-leased.*\n {2}db\/leader\n$/),
+      stderr: expect.stringMatching(line.includes('--prune') ? counted : named),
     });
     expect(await cli.pairs('')).toMatchObject(result);
     expect(await read('new/leader')).toBeUndefined();

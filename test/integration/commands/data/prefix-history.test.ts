@@ -72,6 +72,16 @@ it.each(['the cluster', 'a backup'])(
   },
 );
 
+it('in a pipe, the history of a key notes the compaction only if it has nothing to show', async () => {
+  await ok(`compaction ${await cli.put({ other: 'w' })}`);
+  expect(await cli.run(['history', 'app/db/1'])).toMatchObject({
+    code: 0,
+    stdout: '',
+    stderr: expect.stringContaining('are compacted'),
+  });
+  expect(await ok('history other')).toContain('put');
+});
+
 it('a deletion in several revisions gets one command that undoes all', async () => {
   await cli.put({ 'web/a': '1', 'web/b': '2' });
   for (const key of ['web/a', 'web/b']) await ok(`del ${key}`);
@@ -79,7 +89,7 @@ it('a deletion in several revisions gets one command that undoes all', async () 
   expect(await cli.pairs('web/')).toEqual({ 'web/a': '1', 'web/b': '2' });
 });
 
-it("the undo of a deletion keeps its prefix beside other clients' deletions, and says what else returns", async () => {
+it("the undo of a deletion keeps its prefix beside other clients' deletions, and recreates no key that was deleted later", async () => {
   const { client } = cli.member;
   const { ID: lease } = await client.grantLease(600);
   const config = Object.fromEntries(Array.from({ length: 100 }, (_, i) => [`web/config/${i}`, 'v']));
@@ -89,10 +99,12 @@ it("the undo of a deletion keeps its prefix beside other clients' deletions, and
   await client.delete('web/jobs/1');
   await client.revokeLease(lease);
   await client.delete('web/tokens/revoked');
+  await cli.put({ 'web/config/later': 'v' });
+  await client.delete('web/config/later');
   const { stderr } = await typed('history web/ --prefix');
   await paste(/tsetcd rollback.*/.exec(stderr)![0]);
   expect(await cli.pairs('web/')).toEqual(config);
-  expect(stderr).toContain('deleted later');
+  expect(stderr).toContain('rollback web/config/ --revert=');
 });
 
 it.each(['apply -f - --prune web/', 'rename web/ new/'])('the batches of `%s` get one undo', async (line) => {
@@ -142,4 +154,12 @@ it("an undo from backups restores the keys of a revoked lease under a new one, b
   await paste(/tsetcd rollback.*/.exec((await typed(`history s/ --prefix --from=${dir}`)).stderr)![0]);
   expect(await cli.pairs('s/')).toEqual({ 's/a': 'v', 's/b': 'v' });
   expect([0n, lease]).not.toContain((await client.getOne('s/a'))?.lease);
+});
+
+it('the undo of the largest deletion leaves the puts of a deployment alone', async () => {
+  await cli.put({ 'shop/k1': 'v', 'shop/k2': 'v', 'shop/db': 'old' });
+  await cli.ok(['apply', '-f', '-', '--prune=shop/'], { stdin: 'shop/db: new\nshop/feature: new\n' });
+  const { stderr } = await typed('history shop/ --prefix --deletions');
+  expect((await paste(/tsetcd rollback .*/.exec(stderr)[0])).code).toBe(0);
+  expect(await cli.pairs('shop/')).toEqual({ 'shop/db': 'new', 'shop/feature': 'new', 'shop/k1': 'v', 'shop/k2': 'v' });
 });

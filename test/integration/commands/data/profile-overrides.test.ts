@@ -1,4 +1,4 @@
-// Tests that a profile or layer either overrides a setting, or warns.
+// Tests that a profile or layer either overrides a setting, or says that it does not.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, beforeEach, expect, it } from 'vitest';
@@ -11,6 +11,7 @@ beforeAll(async () => void (cli = await CliFixture.open()));
 beforeEach(async () => void (await cli.member.client.delete('', { prefix: true })));
 
 const onProfile = (name: string): string => `\n---\nspring.config.activate.on-profile: ${name}\n`;
+const groupInOtherFile = ['spring.profiles.group.prod: db', `a: 1${onProfile('db')}a: 2`];
 function load(line: string, texts: readonly string[], extension = 'yml') {
   const files = texts.flatMap((text, i) => {
     writeFileSync(join(dir, `${i}.${extension}`), text);
@@ -35,12 +36,6 @@ it.each([
 });
 
 it.each([
-  [
-    'add it to --profile',
-    '--profile=prod --layer',
-    ['spring.profiles.group.prod: db', `a: 1${onProfile('db')}a: 2`],
-    { 's/a': '1' },
-  ],
   ['no later layer', '--layer', ['spring.profiles.active: local', 'a: 1'], { 's/spring.profiles.active': 'local' }],
   [
     'cloud platform',
@@ -55,6 +50,7 @@ it.each([
 
 it.each([
   ['does not override', '--profile=prod', [`maxSize: 5${onProfile('prod')}max-size: 9`]],
+  ['add it to --profile', '--profile=prod --layer', groupInOtherFile],
   ['Helm removes the key', '--layer', ['a: 5', 'a: null']],
 ])('apply fails with "%s" under %s', async (error, flags, texts) => {
   expect(await load(`apply ${flags}`, texts)).toMatchObject({ code: 3, stderr: expect.stringContaining(error) });
@@ -63,9 +59,19 @@ it.each([
 
 it.each([
   ['--profile=prod', [`logging.level: {a_b: x}\npassword: x${onProfile('prod')}logging.level: {ab: y}\npassword:`]],
+  ['--profile=prod,db --layer', groupInOtherFile],
   ['--layer', ['a: 5\nb:\nc-d: 1\ncd: 2', 'a: ""\nb:\ncd: 3']],
 ])('apply %s is silent about deliberate overrides', async (flag, texts) => {
   expect(await load(`apply ${flag}`, texts)).toMatchObject({ code: 0, stderr: '' });
+});
+
+it('diff fails with a status above 1 for an unknown profile, and for a flag that has a variable too', async () => {
+  expect(await load('diff s/ --profile=prdo', [`a: 1${onProfile('prod')}a: 2`])).toMatchObject({ code: 3 });
+  expect(await load(`diff s/ --endpoints=${cli.member.endpoints.join()}`, ['a: 1'])).toMatchObject({
+    code: 128,
+    stderr: expect.stringContaining('both ETCDCTL_ENDPOINTS and --endpoints'),
+  });
+  expect(await load('diff s/', ['a: 1'])).toMatchObject({ code: 1, stderr: '' });
 });
 
 it('range and join accept an empty list inside an item', async () => {

@@ -1,6 +1,6 @@
 // Tests `--format raw` and `--one` in `apply`, `diff` and `export`.
 import { execFile, execFileSync } from 'node:child_process';
-import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { CliFixture } from '../../../support/command-line.ts';
@@ -22,6 +22,10 @@ beforeAll(async () => {
     'site/a.properties': 'x old: 1\r\n',
     'site/deep/empty': '',
     'site/.env': 'A=1',
+    'site/a.properties~': 'old',
+    'site/#a.properties#': 'unsaved',
+    'odd/#1': 'a',
+    'odd/a~b#': 'b',
     'site/.env.d/a': '1',
     'hidden/.git/HEAD': 'main',
     'base/page[0]': 'a',
@@ -37,21 +41,51 @@ beforeAll(async () => {
 });
 beforeEach(async () => void (await cli.member.client.delete('', { prefix: true })));
 
+// Other systems have no such names.
+describe.runIf(process.platform === 'linux')('a file name that is not UTF-8', () => {
+  beforeAll(() => {
+    mkdirSync(join(dir, 'latin'));
+    writeFileSync(join(dir, 'latin/café.yml'), 'a: 1');
+    writeFileSync(Buffer.concat([Buffer.from(join(dir, 'latin/caf')), Buffer.from('\xe9.txt', 'latin1')]), 'b: 1');
+  });
+
+  it('does not matter if the file is not read', async () => {
+    expect(await run('apply -f latin --to s/ --prune s/')).toMatchObject({ code: 0, stderr: '' });
+    expect(await cli.pairs('')).toEqual({ 's/a': '1' });
+  });
+
+  it.each([
+    'apply -f latin --format raw',
+    'apply -f latin/caf\udce9.txt',
+    'import latin/caf\udce9.txt',
+    'export * -o latin/\udce9.json',
+    'snapshot save latin/\udce9.db',
+    'render a/ --template-file flat.json --to latin/\udce9.conf',
+  ])('is refused by %j', async (line) => {
+    expect(await run(line)).toMatchObject({ code: 6, stderr: expect.stringMatching(/\\xe9.*" is not valid UTF-8/) });
+    expect(await cli.pairs('')).toEqual({});
+    expect(readdirSync(join(dir, 'latin'))).toHaveLength(2);
+  });
+});
+
 describe('--format raw', () => {
-  it('stores the files of a directory under their paths, without dot names, and prunes the rest', async () => {
+  it('stores the files of a directory under their paths, without dot names or backups, and prunes the rest', async () => {
     await cli.put({ 's/old': '1', 's/deep/empty': 'x' });
     expect(await run('apply -f site/ --format raw --to s/ --prune s/')).toMatchObject({ code: 0, stderr: '' });
     expect(await cli.pairs('')).toEqual({ 's/a.properties': 'x old: 1\r\n', 's/deep/empty': '' });
     expect(await run('diff -f site --format raw --to s/')).toMatchObject({ code: 0, stdout: '' });
   });
 
-  it.each(['s/.env', 's/.env.d/a'])('prunes the key of a removed dot file, but not %s', async (key) => {
-    const line = 'apply -f site --format raw --to s/ --prune s/';
-    await cli.put({ 's/deep/empty': '', 's/.removed': '1' });
-    expect(await run(line)).toMatchObject({ code: 0, stdout: 'created 1, deleted 1\n' });
-    await cli.put({ [key]: '1' });
-    expect(await cli.failure(line.split(' '), { cwd: dir })).toMatchObject(exitsWith(128, 'pruneOfSkippedFile'));
-  });
+  it.each(['s/.env', 's/.env.d/a', 's/a.properties~'])(
+    'prunes the key of a removed dot file, but not %s',
+    async (key) => {
+      const line = 'apply -f site --format raw --to s/ --prune s/';
+      await cli.put({ 's/deep/empty': '', 's/.removed': '1' });
+      expect(await run(line)).toMatchObject({ code: 0, stdout: 'created 1, deleted 1\n' });
+      await cli.put({ [key]: '1' });
+      expect(await cli.failure(line.split(' '), { cwd: dir })).toMatchObject(exitsWith(128, 'pruneOfSkippedFile'));
+    },
+  );
 
   it.each(['apply --format raw --one --to k -f', 'put k --file'])(
     '`%s` refuses an empty pipe, but not an empty file',
@@ -69,6 +103,11 @@ describe('--format raw', () => {
       expect(await cli.pairs('')).toEqual({ k: '' });
     },
   );
+
+  it("reads names that only resemble an editor's backup, and a backup that is named itself", async () => {
+    expect(await run('apply -f odd -f site/a.properties~ --format raw')).toMatchObject({ code: 0 });
+    expect(await cli.pairs('')).toEqual({ '#1': 'a', 'a~b#': 'b', 'a.properties~': 'old' });
+  });
 
   it('reads a name with a comma, and shows a trailing space', async () => {
     await cli.put({ 's/a,b': 'comma \n' });

@@ -36,6 +36,17 @@ it('a prune keeps a taken item, and deletes other keys', async () => {
   expect(await cli.pairs('b/taken/')).toEqual({});
 });
 
+it('a prune keeps taken items whose names were reused, and deletes other keys beside them', async () => {
+  const items = ['d/__jobs/taken/00001/0000000000000000.0', 'd/__jobs/taken/17.00', '__d/jobs/taken/17'];
+  await cli.put(Object.fromEntries([...items, 'd/__jobs/taken/1.5', 'd/__jobs/x/taken/1'].map((key) => [key, ''])));
+  for (const prefix of ['d/', '__d/']) {
+    writeFileSync(join(dir, 'd.yaml'), `${prefix}mode: good\n`);
+    const result = await cli.run(['apply', '-f', join(dir, 'd.yaml'), `--prune=${prefix}`, '--max-deletes=2']);
+    expect(result).toMatchObject({ code: 0 });
+  }
+  expect(Object.keys({ ...(await cli.pairs('d/__')), ...(await cli.pairs('__d/jobs/')) })).toEqual(items);
+});
+
 it('the undo of a deletion restores a taken item', async () => {
   const { revision } = await takeItem('c/');
   await cli.put({ other: '' });

@@ -116,7 +116,7 @@ describe('put --add', () => {
     expect(await cli.ok(words('put n --add 08'))).toBe('18\n');
   });
 
-  it.each(['', '1.5', '0x10', ' 1', '9223372036854775807', '-9223372036854775809'])(
+  it.each(['', '1.5', '0x10', '1 1', '9223372036854775807', '-9223372036854775809'])(
     'leaves the value %j alone',
     async (value) => {
       await cli.put({ n: value });
@@ -165,8 +165,8 @@ describe('wait --prefix', () => {
   });
 
   it('is suggested on a terminal for a key that ends in a slash', async () => {
-    expect((await cli.run(words('wait web/ --deleted'), { terminal: true })).stderr).toContain('wait web/ --prefix');
-    await cli.ok(words('wait web/ --deleted'));
+    expect((await cli.run(words('wait web/ --for 0s'), { terminal: true })).stderr).toContain('wait web/ --prefix');
+    expect((await cli.run(words('wait web/ --for 0s'))).stderr).not.toContain('hint');
   });
 });
 
@@ -251,7 +251,7 @@ describe('a lone # in a request of a transaction', () => {
     ['tsetcd', 'put k --ignore-value # note', 'OK\n', { k: 'v' }],
     ['tsetcd', 'put k #', 'OK\n', { k: '#' }],
     ['tsetcd', 'put k # # note', 'OK\n', { k: '#' }],
-    ['tsetcd', 'del k "#"', '0\n', { k: 'v' }],
+    ['tsetcd', 'del k "#" --range', '0\n', { k: 'v' }],
     ['etcdctl', 'put k # note', 'OK\n', { k: '#' }],
     ['etcdctl', 'del k #', '0\n', { k: 'v' }],
   ])('%s: %s', async (program, request, output, after) => {

@@ -310,7 +310,7 @@ describe('interactive watch', () => {
       'Invalid command nope (only support watch)',
       'Invalid command watch (command type or key is not provided)',
       'Invalid command watch a b --prefix (`range_end` and `--prefix` are mutually exclusive)',
-      expect.stringMatching(/^Warning: only "a" is watched/),
+      expect.stringMatching(/^Invalid command watch a b c \(unexpected argument "c"/),
       'Error: error reading watch request line: EOF',
       '',
     ]);

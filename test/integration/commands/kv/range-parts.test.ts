@@ -55,6 +55,11 @@ it.each([0, 300])(
   },
 );
 
+it.each([false, true])('small pairs count with their objects, not only their bytes (scan: %s)', async (isScan) => {
+  // The keys and values have less than 30 kB.
+  expect((await read({ isScan, restBytesMax: 100_000 })).parts).toBeGreaterThan(2);
+});
+
 it('a paginated range restarts when its revision is compacted before the first output', async () => {
   const client = Object.create(member.client) as Client;
   let calls = 0;

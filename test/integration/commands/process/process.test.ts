@@ -191,7 +191,7 @@ describe('askPassword', () => {
   const asked = async (...typed: (string | number)[]): Promise<unknown> => {
     standIn(true);
     const answer = askPassword('Password: ').catch((error: Error & { exit?: number }) => [error.exit, error.message]);
-    await vi.waitFor(() => expect(shown).toBe('Password: '));
+    await expect.poll(() => shown).toBe('Password: ');
     expect(Keyboard.last.raw).toEqual([true]);
     Keyboard.last.type(...typed);
     return answer;
@@ -207,7 +207,7 @@ describe('askPassword', () => {
   it('restores the terminal and raises SIGINT on Ctrl-C', async () => {
     const killed = sent();
     const answer = asked('x', 3, 13);
-    await vi.waitFor(() => expect(killed).toEqual([[process.pid, 'SIGINT']]));
+    await expect.poll(() => killed).toEqual([[process.pid, 'SIGINT']]);
     expect([Keyboard.last.raw, shown]).toEqual([[true, false], 'Password: \n']);
     // `process.kill` is mocked, so the prompt is still waiting. Press Enter to finish it.
     Keyboard.last.type(13);

@@ -67,7 +67,7 @@ describe('the gateway', () => {
   it('forwards client connections to a member', async () => {
     const [port] = await freePorts(1);
     void start(`--listen-addr=127.0.0.1:${port}`, `--endpoints=http://${own()}`);
-    await vi.waitFor(() => expect(stops).toHaveLength(1), { timeout: 10_000 });
+    await expect.poll(() => stops).toHaveLength(1);
     await serves(`127.0.0.1:${port}`);
     expect([said.out, said.err]).toEqual(['', '']);
   });
@@ -103,7 +103,7 @@ describe('the gRPC proxy', () => {
       `--metrics-addr=http://127.0.0.1:${metricsPort}`,
     ];
     void start(...words, `--endpoints=${own()}`, '--namespace=ns/*');
-    await vi.waitFor(() => expect(stops).toHaveLength(1), { timeout: 10_000 });
+    await expect.poll(() => stops).toHaveLength(1);
     await serves(address);
     expect(await cli.pairs('ns/')).toEqual({ 'ns/through': 'it' });
     for (const from of [port, metricsPort]) {

@@ -106,7 +106,7 @@ it('`render` resolves `..` after a symbolic link as the system does', async () =
   symlinkSync('../out', join(dir, 'releases/1/link'));
   for (const to of ['current/../out', 'current/link']) {
     for (const result of ['updated', 'unchanged'])
-      expect(await cli.ok(render('app/', `--to=${to}`), options)).toContain(result);
+      expect(await cli.ok(['render', 'app/', '--template-file=tmpl', `--to=${to}`], options)).toContain(result);
     expect(existsSync(out)).toBe(false);
     rmSync(join(dir, 'releases/out'));
   }

@@ -39,7 +39,7 @@ describe('the interactive shell', () => {
   const prompts = (): number => shown.split('tsetcd> ').length - 1;
   /** Waits for the n-th prompt, then types `text`. */
   const at = async (n: number, text: string): Promise<void> => {
-    await vi.waitFor(() => expect(prompts()).toBeGreaterThanOrEqual(n), { timeout: 10_000 });
+    await expect.poll(prompts).toBeGreaterThanOrEqual(n);
     typed.write(text);
   };
   const shell = (): RunningCli => cli.start(['shell'], { terminal: true });
@@ -49,7 +49,7 @@ describe('the interactive shell', () => {
     await at(1, 'put s 1\n');
     await line.waitForOutput('OK\n');
     await at(2, 'nope\n');
-    await vi.waitFor(() => expect(line.stderr).toContain('unknown command "nope"'));
+    await expect.poll(() => line.stderr).toContain('unknown command "nope"');
     await at(3, 'get s\n');
     await line.waitForOutput('s\n1\n');
     await at(4, 'quit\n');
@@ -61,7 +61,7 @@ describe('the interactive shell', () => {
   it('completes on Tab, discards the line on Ctrl-C, and exits on Ctrl-D', async () => {
     const line = shell();
     await at(1, 'leas\t');
-    await vi.waitFor(() => expect(shown).toContain('lease'));
+    await expect.poll(() => shown).toContain('lease');
     typed.write('\x03');
     await line.waitForOutput('^C\n');
     await at(2, 'exit\n');

@@ -71,15 +71,17 @@ it('applies every revocation list of a file to its own CA, also after a reload',
   const lists = (pair: CertKeyPair): string => read(first.revoke().pem) + read(second.revoke(pair).pem);
   const file = save(lists(revoked));
   const endpoint = await start({ 'trusted-ca-file': save(read(first.ca) + read(second.ca)), 'client-crl-file': file });
-  const canWrite = async ({ cert, key }: CertKeyPair): Promise<boolean> => {
+  // A refused client tries until its timeout.
+  const canWrite = async ({ cert, key }: CertKeyPair, timeout = '2s'): Promise<boolean> => {
     const tls = ['--cacert', first.ca, '--cert', cert, '--key', key];
-    return (await runCli(['--endpoints', endpoint, ...tls, '--command-timeout=2s', 'put', 'k', 'v'])).code === 0;
+    const { code } = await runCli(['--endpoints', endpoint, ...tls, `--command-timeout=${timeout}`, 'put', 'k', 'v']);
+    return code === 0;
   };
   expect(await canWrite(revoked)).toBe(false);
-  expect(await canWrite(later)).toBe(true);
+  expect(await canWrite(later, '30s')).toBe(true);
   writeFileSync(file, lists(later));
   expect(await canWrite(later)).toBe(false);
-  expect(await canWrite(valid)).toBe(true);
+  expect(await canWrite(valid, '30s')).toBe(true);
   writeFileSync(file, read(file).slice(0, -40));
   expect(await canWrite(later), 'with a truncated list').toBe(false);
 });

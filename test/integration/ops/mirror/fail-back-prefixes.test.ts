@@ -2,7 +2,8 @@
 // original mirrors used.
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { previewSync, setPromoted } from '../../../../src/commands/tools/sync-mirror.ts';
+import { previewSync } from '../../../../src/commands/tools/sync-mirror.ts';
+import { demote, promote } from '../../../../src/ops/mirror/promotion.ts';
 import { parseRecord, readMirrorKeys } from '../../../../src/ops/mirror/record.ts';
 import { MirrorStatus } from '../../../../src/ops/mirror/status.ts';
 import { SyncMirror } from '../../../../src/ops/mirror/sync-mirror.ts';
@@ -38,8 +39,8 @@ async function mirror(
 }
 
 async function switchOver(from: ModelCluster, to: ModelCluster, value: string) {
-  await setPromoted(to.client, true, 0);
-  await setPromoted(from.client, false, 0);
+  await promote(to.client, {});
+  await demote(from.client, {});
   update(to, value);
   for (const cluster of [from, to]) cluster.compact();
 }
@@ -79,7 +80,7 @@ describe.for([
   ])('refuses to undo the unmirrored write %s = %s', async ([name, value]) => {
     const { primary, standby } = await setUp(usual);
     primary.write([[name, value]]);
-    await setPromoted(standby.client, true, 0);
+    await promote(standby.client, {});
     standby.compact();
     expect(await mirror(standby, primary, back)).toEqual(['mirrorUnmirroredWrites']);
     expect(primary.contents().get(name)).toBe(value);
@@ -123,7 +124,7 @@ describe.for([
     await mirror(standby, primary, back);
     await switchOver(standby, primary, 'primary');
     await mirror(primary, standby, usual);
-    await setPromoted(primary.client, false, 0);
+    await demote(primary.client, {});
     expect(await mirror(standby, primary, back)).toEqual(back.map(() => 'mirrorReversed'));
     expect(await mirror(primary, standby, usual)).toEqual([]);
   });
@@ -144,9 +145,9 @@ it.each([
   'gives the refusals $refusals for a key that the standby deleted $when its promotion',
   async ({ when, refusals }) => {
     const { primary, standby } = await setUp(wide);
-    await setPromoted(standby.client, true, 0);
+    await promote(standby.client, {});
     if (when === 'during') standby.write([['app/a/1', undefined]]);
-    await setPromoted(standby.client, false, 0);
+    await demote(standby.client, {});
     if (when === 'after') standby.write([['app/a/1', undefined]]);
     expect(await mirror(primary, standby, wide)).toEqual(refusals);
   },
@@ -188,7 +189,7 @@ it('accepts another prefix only if each key returns to its former name', async (
   const [primary, standby] = [new ModelCluster(1n), new ModelCluster(2n)];
   update(primary, 'first');
   await mirror(primary, standby, wide, () => 'copy/');
-  await setPromoted(standby.client, true, 0);
+  await promote(standby.client, {});
   standby.write([['copy/a/1', 'standby']]);
   standby.compact();
   expect(await mirror(standby, primary, ['copy/a/'], () => 'app/b/')).toEqual(['mirrorUnmirroredWrites']);
@@ -220,8 +221,8 @@ it('repeats a narrower fail-back with a record that has no marker lease', async 
   const { primary, standby } = await setUp(wide);
   for (const round of '12') {
     await removeMarker(standby);
-    await setPromoted(standby.client, true, 0);
-    await setPromoted(primary.client, false, 0);
+    await promote(standby.client, {});
+    await demote(primary.client, {});
     update(standby, `standby ${round}`);
     expect(await mirror(standby, primary, narrow)).toEqual([]);
     await switchOver(standby, primary, `primary ${round}`);
@@ -254,7 +255,8 @@ it.each([1, 2])('keeps what a client wrote to the primary after its demotion for
 
 it.each([
   { keys: 3, refusals: ['mirrorSourceReset'], value: 'standby' },
-  { keys: 1, refusals: [], value: 'first' },
+  { keys: 1, refusals: ['mirrorForeignWrites'], value: 'standby' },
+  { keys: 0, refusals: [], value: 'first' },
 ])('with a record of 0.2.0 and $keys of 4 keys written at the standby, keeps $value', async (row) => {
   const { primary, standby } = await setUp(wide);
   await removeMarker(standby);

@@ -6,7 +6,7 @@
 // @module-tag long
 import { setImmediate } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { setPromoted } from '../../../../src/commands/tools/sync-mirror.ts';
+import { demote, promote } from '../../../../src/ops/mirror/promotion.ts';
 import { MirrorStatus } from '../../../../src/ops/mirror/status.ts';
 import { SyncMirror, type SyncMirrorOptions } from '../../../../src/ops/mirror/sync-mirror.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
@@ -69,7 +69,11 @@ class History {
     update: () => this.#updateKeys(),
     replace: () => this.#replaceKeys(),
     changeOne: () => this.#changeOneKey(),
-    strayWrite: () => this.#standby.write([[this.#pick(['app/stray', ...this.#standby.contents().keys()]), 'stray']]),
+    strayDeletion: async () => {
+      await this.#expectConvergence();
+      this.#standby.write([[this.#pick([...this.#standby.contents().keys()]), undefined]]);
+    },
+    writeBesideCopy: () => this.#standby.write([['elsewhere', '']]),
     backUpStandby: () => this.#standbyBackups.push(this.#standby.backUp()),
     restoreStandby: () =>
       this.#standby.restore(this.#pick([this.#standby.backUp(), ...this.#standbyBackups]), this.#pick([0, 1000])),
@@ -87,7 +91,7 @@ class History {
     promoteAndDemote: async () => {
       await this.#expectConvergence();
       this.#stop();
-      for (const isPromoted of [true, false]) await setPromoted(this.#standby.client, isPromoted, 0);
+      for (const change of [promote, demote]) await change(this.#standby.client, {});
     },
     rescueWithoutLoss: async () => {
       await this.#expectConvergence();
@@ -140,9 +144,9 @@ class History {
     demoteAfterWrites: async () => {
       await this.#expectConvergence();
       if (this.#pick([true, false])) this.#stop();
-      await setPromoted(this.#standby.client, true, 0);
+      await promote(this.#standby.client, {});
       this.#changeOneKey(this.#standby);
-      await setPromoted(this.#standby.client, false, 0);
+      await demote(this.#standby.client, {});
       if (this.#mirror === undefined) this.#start();
       await this.#forceAfterRefusal('mirrorUnmirroredWrites');
     },
@@ -156,6 +160,28 @@ class History {
       if (this.#pick([true, false])) this.#stop();
       this.#primary.restore({ ...survivor, leases: this.#primary.backUp().leases }, this.#pick([1e9, 2e9]));
       await this.#expectKept(good);
+    },
+    /** A client writes to the standby. The mirror may copy further writes, and be killed before it notices. */
+    strayWrite: async () => {
+      await this.#expectConvergence();
+      if (this.#pick([true, false])) this.#stop();
+      const name = this.#pick(['app/stray', ...this.#standby.contents().keys()]);
+      this.#write([[name, `stray ${this.#serial++}`]], this.#standby);
+      this.#standby.isWatchPaused = this.#pick([true, false]);
+      for (let i = this.#pick([0, 1, 3]); i > 0; i--) {
+        this.#write([[`app/${this.#serial}`, `${this.#serial++}`]]);
+        await setImmediate();
+      }
+      if (this.#standby.isWatchPaused) this.#stop();
+      this.#standby.isWatchPaused = false;
+      for (let refusals = 0; refusals < 2; refusals++) {
+        if (this.#mirror === undefined) this.#start();
+        await this.#settle();
+        this.#acceptRefusal('mirrorForeignWrites');
+        if (this.#pick([true, false])) this.#standby.compact();
+      }
+      this.#start();
+      await this.#forceAfterRefusal('mirrorForeignWrites');
     },
     wipeStandby: () => (this.#standby.restore(emptyState), this.#expectConvergence()),
     swap: async () => {
@@ -217,8 +243,8 @@ class History {
 
   async #swapRoles(): Promise<void> {
     this.#stop();
-    await setPromoted(this.#standby.client, true, 0);
-    await setPromoted(this.#primary.client, false, 0);
+    await promote(this.#standby.client, {});
+    await demote(this.#primary.client, {});
     [this.#primary, this.#standby, this.#backups, this.#standbyBackups] = [this.#standby, this.#primary, [], []];
   }
 
@@ -301,7 +327,7 @@ class History {
   }
 }
 
-it(`a mirror refuses every wipe, restore and swap, and nothing else, in ${histories} histories`, async () => {
+it(`a mirror refuses every wipe, restore, swap and stray write, and nothing else, in ${histories} histories`, async () => {
   const failures: string[] = [];
   for (let seed = firstSeed; seed < firstSeed + histories && failures.length < 5; seed++) {
     const history = new History(seed);

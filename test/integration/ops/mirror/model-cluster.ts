@@ -38,6 +38,8 @@ export class ModelCluster {
   onCall = (): void => {};
   /** Called for each value that a mirror deletes or overwrites. */
   onDiscard = (_value: string): void => {};
+  /** Whether watches hold back their events, as on a slow link. */
+  isWatchPaused = false;
   /** Every lease id that was ever granted. It is tracked because etcd keeps such ids in memory. */
   readonly leaseIds = new Set<bigint>();
 
@@ -150,6 +152,10 @@ export class ModelCluster {
   async *#watch(range: RangeRequest, startRevision: number, signal: AbortSignal): AsyncGenerator<object> {
     const state = this.#state;
     for (let next = startRevision; state === this.#state && !signal.aborted;) {
+      if (this.isWatchPaused) {
+        await new Promise<void>((wake) => this.#waiting.push(wake));
+        continue;
+      }
       const rows = state.log.filter(({ modRevision }) => modRevision >= next).filter(inRange(range));
       next = Math.max(next, state.revision + 1);
       if (rows.length > 0) yield { events: rows.map((kv) => ({ type: Number(kv.version === 0), kv })) };

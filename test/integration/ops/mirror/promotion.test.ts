@@ -1,15 +1,18 @@
 // Tests which topic positions a promotion resets, and that a mirror continues after such a promotion is undone.
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
+import { History } from '../../../../src/api/gen/tsetcdpb.ts';
+import { errors, RpcError } from '../../../../src/api/status.ts';
 import { type Client, connect, op, rpc, Topic } from '../../../../src/client/index.ts';
-import { setPromoted } from '../../../../src/commands/tools/sync-mirror.ts';
+import { demote, promote } from '../../../../src/ops/mirror/promotion.ts';
 import { processClock as clock } from '../../../../src/host/process-clock.ts';
+import { findPairing } from '../../../../src/ops/mirror/pairing.ts';
+import { readMirrorKeys } from '../../../../src/ops/mirror/record.ts';
 import { MirrorStatus } from '../../../../src/ops/mirror/status.ts';
 import { SyncMirror } from '../../../../src/ops/mirror/sync-mirror.ts';
 import { startMember } from '../../../../src/server/embed.ts';
 import { startCli } from '../../../support/command-line.ts';
 import { until } from '../../../support/wait.mjs';
 
-const timeoutMs = 30_000;
 const subscription = '{"format":1,"createRevision":2}';
 let primary: Client;
 let standby: Client;
@@ -28,8 +31,6 @@ const subscribe = (site: Client, topic: string, name = 's', record = subscriptio
     .txn()
     .then(op.put(`${topic}/positions/${name}`, '7'), op.put(`${topic}/subscriptions/${name}`, record))
     .commit();
-const promote = async (): Promise<string> => (await setPromoted(standby, true, timeoutMs)).join();
-const demote = () => setPromoted(standby, false, timeoutMs);
 
 /** Starts a mirror, and returns its log once it is in sync. */
 async function startMirror(prefix: string, stop: AbortController): Promise<{ log: string[]; ended: Promise<void> }> {
@@ -72,7 +73,7 @@ it('keeps a lagging subscriber from skipping if its position has the same create
   for (let i = 0; i < 20; i++) await standby.put('padding', '');
   await receive(primary, 'read');
   await mirror('app/');
-  await setPromoted(standby, true, timeoutMs);
+  await promote(standby, {});
   expect(await new Topic(standby, 'app/t').trim()).toBe(0);
   await new Topic(standby, 'app/t').publish('new');
   expect(await receive(standby, 'new')).toEqual(['old', 'read', 'unread', 'new']);
@@ -98,7 +99,7 @@ it('resets only copied positions that have a subscription, in the transaction th
     'app/t/positions/s=0',
     'tsetcd-mirror/promoted=',
   ]);
-  expect(await promote()).toBe('');
+  expect(await promote(standby, {})).toEqual({ resetCount: 0 });
 });
 
 it('resets more positions than one transaction admits', { timeout: 60_000 }, async () => {
@@ -106,7 +107,7 @@ it('resets more positions than one transaction admits', { timeout: 60_000 }, asy
   onTestFinished(() => member.close());
   for (let i = 0; i < 30; i++) await subscribe(member.client, 'app/t', `s${i}`);
   await member.client.put('tsetcd-mirror/copy/app/', '{}');
-  expect(await setPromoted(member.client, true, timeoutMs)).toEqual([expect.stringContaining('reset: 30;')]);
+  expect(await promote(member.client, {})).toEqual({ resetCount: 30 });
   expect(new Set((await member.client.listText('app/t/positions/')).values())).toEqual(new Set(['0']));
 });
 
@@ -125,25 +126,43 @@ it('also resets what a running mirror copies during the search', async () => {
     }
     return call(method, request, options);
   });
-  await setPromoted(operator, true, timeoutMs);
+  await promote(operator, {});
   expect([...(await standby.listText('app/t/positions/')).values()]).toEqual(['0', '0']);
 });
 
 it.each([
   ['search', (request) => request.keysOnly],
   ['transaction', (request) => request.success?.[0]?.requestPut],
-])('promotes and warns if the %s fails, and resets the positions when repeated', async (_, fails) => {
+])('promotes and reports it if the %s fails, and resets the positions when repeated', async (_, fails) => {
   await subscribe(primary, 'app/t');
   await mirror('app/');
   const call = standby.call;
   const spy = vi
     .spyOn(standby, 'call')
     .mockImplementation((...args) => (fails(args[1]) ? Promise.reject(new Error('refused')) : call(...args)));
-  expect(await promote()).toMatch(/^Warning: .*\(refused\)/);
+  expect(await promote(standby, {})).toEqual({ resetCount: 0, failure: new Error('refused') });
   spy.mockRestore();
   expect((await standby.call(rpc.KV.range, { key: Buffer.from('tsetcd-mirror/promoted') })).count).toBe(1);
-  expect(await promote()).toContain('reset: 1;');
+  expect(await promote(standby, {})).toEqual({ resetCount: 1 });
   expect(await standby.getText('app/t/positions/s')).toBe('0');
+});
+
+it.each([
+  ['repeats a write that was lost with the leader', errors.timeout, 'promoted', 1],
+  ['does not repeat a write that was refused', errors.noSpace, errors.noSpace.message, 0],
+] as const)('%s', async (_, status, outcome, count) => {
+  const call = standby.call;
+  const failures = [new RpcError(status)];
+  vi.spyOn(standby, 'call').mockImplementation((...args) => {
+    const failure = args[0].path === rpc.KV.put.path ? failures.pop() : undefined;
+    return failure === undefined ? call(...args) : Promise.reject(failure);
+  });
+  const result = await promote(standby, {}).then(
+    () => 'promoted',
+    (error) => error.status.message,
+  );
+  expect(result).toBe(outcome);
+  expect((await standby.call(rpc.KV.range, { key: Buffer.from('tsetcd-mirror/promoted') })).count).toBe(count);
 });
 
 it.each([1, 2])('lets two mirrors continue without a warning after %i promotions are undone', async (count) => {
@@ -151,13 +170,13 @@ it.each([1, 2])('lets two mirrors continue without a warning after %i promotions
     await subscribe(primary, `${prefix}t`);
     await mirror(prefix);
   }
-  for (let i = 0; i < count; i++) await promote();
-  await demote();
+  for (let i = 0; i < count; i++) await promote(standby, {});
+  await demote(standby, {});
   for (const prefix of ['a/', 'b/']) {
     expect(await mirror(prefix)).not.toContain('Warning');
     expect(await standby.getText(`${prefix}t/positions/s`)).toBe('7');
   }
-  expect(await promote()).toContain('reset: 2;');
+  expect(await promote(standby, {})).toEqual({ resetCount: 2 });
 });
 
 it.each([
@@ -166,8 +185,40 @@ it.each([
 ])('keeps the mirror from discarding the write %s=%s of a client', async (key, value) => {
   await subscribe(primary, 'app/t');
   await mirror('app/');
-  await setPromoted(standby, true, timeoutMs);
+  await promote(standby, {});
   await standby.put(key, value);
-  await demote();
+  await demote(standby, {});
   await expect(mirror('app/')).rejects.toMatchObject({ reason: 'mirrorUnmirroredWrites' });
+});
+
+it.each([false, true])(
+  'continues from a source that was promoted meanwhile (compacted before: %s)',
+  async (compacts) => {
+    for (const value of ['1', '2']) await primary.put('app/a', value);
+    await mirror('app/');
+    const { revision } = (await primary.put('app/a', '3')).header;
+    if (compacts) await primary.call(rpc.KV.compact, { revision });
+    await primary.call(History.raise, { above: 100 });
+    await primary.put('app/a', '4');
+    await mirror('app/');
+    expect(await standby.getText('app/a')).toBe('4');
+  },
+);
+
+it.each([0, 1])('tells a drill from a fail-over by its %i writes, despite the raise', async (writes) => {
+  await primary.put('app/a', '1');
+  await mirror('app/');
+  await standby.call(History.raise, { above: 100 });
+  await promote(standby, {});
+  if (writes > 0) await standby.delete('app/a');
+  await demote(standby, {});
+  const [source, destination] = [primary, standby].map((client) => ({ client, prefix: Buffer.from('app/') }));
+  const options = { source, destination, force: false, hasMarker: async () => true };
+  const pairing = await findPairing(
+    options,
+    (await primary.get('a')).header,
+    await readMirrorKeys(destination, {}),
+    {},
+  );
+  expect('isUnmirrored' in pairing).toBe(writes > 0);
 });

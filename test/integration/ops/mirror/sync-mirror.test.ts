@@ -8,7 +8,8 @@ import { AlarmRequest_AlarmAction as AlarmAction, AlarmType } from '../../../../
 import { Auth, KV, Lease, Maintenance } from '../../../../src/api/gen/methods.ts';
 import { utf8Bytes } from '../../../../src/base/bytes.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
-import { previewSync, setPromoted } from '../../../../src/commands/tools/sync-mirror.ts';
+import { previewSync } from '../../../../src/commands/tools/sync-mirror.ts';
+import { demote, promote } from '../../../../src/ops/mirror/promotion.ts';
 import { processClock as clock } from '../../../../src/host/process-clock.ts';
 import { rangeOfPrefix } from '../../../../src/ops/mirror/compare.ts';
 import { DestinationWriter } from '../../../../src/ops/mirror/destination-writer.ts';
@@ -118,7 +119,7 @@ describe.concurrent('make-mirror --sync', { timeout: 120_000 }, () => {
             expect(refusal).toMatch(/^mirror(SourceReset|NotACopy)$/);
             await (running = mirror({ force: true })).ready();
           },
-          () => destination.client.put(`b/${random.u32() % 30}`, 'stray'),
+          () => destination.client.delete(`b/${random.u32() % 30}`),
           async () => {
             expect(await running.kill()).toBeUndefined();
             running = mirror();
@@ -127,7 +128,7 @@ describe.concurrent('make-mirror --sync', { timeout: 120_000 }, () => {
         if (step % 4 === 0) await converged();
       }
       const racing = source.client.put('a/kept', 'racing');
-      await setPromoted(destination.client, true, 10_000);
+      await promote(destination.client, {});
       await racing.then(() => source.client.put('a/kept', 'late'));
       expect(await running.ended).toBe('mirrorPromoted');
       expect(await mirror({ force: true }).ended).toBe('mirrorPromoted');
@@ -137,8 +138,8 @@ describe.concurrent('make-mirror --sync', { timeout: 120_000 }, () => {
     },
   );
 
-  it('logs a stray write that it undoes, if that was made while it waited for the source', async (context) => {
-    const { source, destination, mirror, converged } = await setUp(context);
+  it('refuses to discard a stray write that was made while it waited for the source', async (context) => {
+    const { source, destination, mirror } = await setUp(context);
     await source.client.put('a/key', 'v');
     const first = mirror();
     await first.ready();
@@ -150,10 +151,23 @@ describe.concurrent('make-mirror --sync', { timeout: 120_000 }, () => {
       await (stray ??= sleep(500).then(() => destination.client.put('b/stray', 'v')));
       return call(...args);
     });
-    const lines: string[] = [];
-    await mirror({ log: (line) => lines.push(line) }).ready();
-    await converged();
-    expect(lines.join()).toContain('"b/stray"');
+    expect(await mirror().ended).toBe('mirrorForeignWrites');
+    expect(await destination.contents()).toBe('key=v,stray=v');
+  });
+
+  it.for([
+    ['names the later writes as its own', { lease: '694d9b6a3c1e0f04', ownRevisions: [3] }, undefined],
+    ['does not name a later write', { lease: '694d9b6a3c1e0f04', ownRevisions: [] }, 'mirrorForeignWrites'],
+    ['was last written by an earlier version', { lease: '1', ownRevisions: [] }, undefined],
+  ] as const)('judges the copy by a record that %s', async ([, authorship, refusal], context) => {
+    const { source, destination } = await setUp(context);
+    const record = readRecord('mirror-record-1-authorship.json');
+    for (const name of 'xy') await Promise.all([fill(source, `a/${name}`, 1), fill(destination, `b/${name}`, 1)]);
+    const value = { ...record, revision: 3, authorship: { ...record.authorship, ...authorship } };
+    await destination.client.put('tsetcd-mirror/copy/b/', JSON.stringify(value));
+    await fill(source, 'a/y', 1, 'newer');
+    const { counts } = await previewSync({ source, destination, deletesMax: Infinity, force: false }, 30_000);
+    expect(counts).toMatchObject({ changed: 1, refusal });
   });
 
   it('notices a restore of the source between the comparison and the watch', async (context) => {
@@ -519,19 +533,21 @@ describe.concurrent('make-mirror --sync', { timeout: 120_000 }, () => {
     expect(lines.filter((line) => line.startsWith('in sync'))).toHaveLength(2);
   });
 
-  it.for(['mirror-record-1.json', 'mirror-record-1-marker.json', 'mirror-record-1-generation.json'])(
-    'continues from the record %s',
-    async (file, context) => {
-      const { source, destination, mirror, converged } = await setUp(context);
-      await destination.client.put(
-        'tsetcd-mirror/copy/b/',
-        readFileSync(new URL(`../../../data/${file}`, import.meta.url)),
-      );
-      await source.client.put('a/key', 'v');
-      const { ended } = mirror();
-      expect(await Promise.race([ended, converged()])).toBe(true);
-    },
-  );
+  it.for([
+    'mirror-record-1.json',
+    'mirror-record-1-marker.json',
+    'mirror-record-1-generation.json',
+    'mirror-record-1-authorship.json',
+  ])('continues from the record %s', async (file, context) => {
+    const { source, destination, mirror, converged } = await setUp(context);
+    await destination.client.put(
+      'tsetcd-mirror/copy/b/',
+      readFileSync(new URL(`../../../data/${file}`, import.meta.url)),
+    );
+    await source.client.put('a/key', 'v');
+    const { ended } = mirror();
+    expect(await Promise.race([ended, converged()])).toBe(true);
+  });
 
   it('names the permission that proves a fail-back to a rebuilt primary', async (context) => {
     const { source, destination, mirror } = await setUp(context);
@@ -539,14 +555,14 @@ describe.concurrent('make-mirror --sync', { timeout: 120_000 }, () => {
     for (const value of ['1', '2', '3', '4', '5', '6', '7', '8']) await fill(source, 'a/', 3, value);
     const first = mirror();
     await first.ready();
-    await setPromoted(destination.client, true, 30_000);
+    await promote(destination.client, {});
     await first.ended;
     await wipe();
     const back = mirror({ source: destination, destination: source });
     await back.ready();
-    await setPromoted(source.client, true, 30_000);
+    await promote(source.client, {});
     await back.ended;
-    await setPromoted(destination.client, false, 30_000);
+    await demote(destination.client, {});
     await source.client.put('a/0', 'later');
 
     for (const name of ['root', 'reader']) {

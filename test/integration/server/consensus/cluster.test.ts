@@ -65,10 +65,8 @@ describe('a three-member cluster', () => {
   });
 
   it('elects a leader, publishes member names and agrees on the cluster version', async () => {
-    await until('a leader', () => cluster.leader !== undefined);
-    await until('all names', () =>
-      [...cluster.servers.values()].every((s) => s.member.cluster.members().every((m) => m.name !== '')),
-    );
+    for (const { member } of cluster.servers.values())
+      expect(new Set(member.cluster.members().map((m) => m.name))).toEqual(new Set(['a', 'b', 'c']));
     await until('the version', () => [...cluster.servers.values()].every((s) => s.member.cluster.version === '3.7.0'));
     expect([...cluster.servers.values()].filter((s) => s.member.isLeader)).toHaveLength(1);
   });
@@ -134,31 +132,27 @@ describe('a three-member cluster', () => {
     await until('the new leader', () => target.member.isLeader);
     const name = [...cluster.servers].find(([, s]) => s === target)![0];
     await cluster.stopOne(name);
-    await until('a leader', () => cluster.leader !== undefined, 2000);
+    await until('a leader', () => cluster.leader !== undefined);
     await put(cluster.leader!, 'k', 'after');
   });
 
-  it('renews a lease through a follower and expires it on every member', async () => {
+  it('renews a lease through a follower, and expires one on every member', async () => {
     const follower = cluster.followers()[0]!;
-    const { ID } = await follower.channel().unary(Lease.leaseGrant, { TTL: 1 });
+    const lasting = await follower.channel().unary(Lease.leaseGrant, { TTL: 600 });
     const ttl = await new Promise<number>((resolve, reject) =>
-      follower.member.renewLease(ID, (error, t) =>
+      follower.member.renewLease(lasting.ID, (error, t) =>
         error === undefined ? resolve(t) : reject(new Error(error.message)),
       ),
     );
-    expect(ttl).toBe(1);
-    await until(
-      'the end of the lease',
-      () => [...cluster.servers.values()].every((s) => !s.member.lessor.has(ID)),
-      8000,
-    );
+    expect(ttl).toBe(600);
+    const { ID } = await follower.channel().unary(Lease.leaseGrant, { TTL: 1 });
+    await until('the end of the lease', () => [...cluster.servers.values()].every((s) => !s.member.lessor.has(ID)));
     const error = await new Promise((resolve) => follower.member.renewLease(ID, (e) => resolve(e)));
     expect(error).toBe(errors.leaseNotFound);
   });
 
   it('removes a follower and keeps accepting writes', async () => {
     const gone = cluster.followers()[0]!;
-    await until('connections', () => true);
     const result = await new Promise<{ error: unknown; n: number }>((resolve) =>
       cluster.leader!.member.removeMember(gone.member.memberId, (error, r) =>
         resolve({ error, n: r?.members.length ?? 0 }),
@@ -166,7 +160,7 @@ describe('a three-member cluster', () => {
     );
     expect(result).toEqual({ error: undefined, n: 2 });
     await put(cluster.leader!, 'k', 'two left');
-    await until('its end', () => cluster.fatal.length > 0 || gone.member.cluster.isRemoved(gone.member.memberId), 4000);
+    await until('its end', () => cluster.fatal.length > 0 || gone.member.cluster.isRemoved(gone.member.memberId));
     cluster.fatal.length = 0;
   });
 

@@ -45,7 +45,6 @@ describe('the leader of a two-member cluster', () => {
   it('fails pending and new requests with "server stopped" when it stops', async () => {
     cluster = new TestCluster(['a', 'b']);
     await cluster.start();
-    await until('a leader', () => cluster.leader !== undefined);
     const { member } = cluster.leader!;
     // Partition the members, so that nothing can be committed.
     for (const name of cluster.servers.keys()) cluster.cut.add(name);
@@ -76,7 +75,6 @@ describe('the leader of a two-member cluster', () => {
     cluster = new TestCluster(['a', 'b']);
     // The long batch interval means that the store commits only when explicitly asked to.
     await cluster.start(['--backend-batch-interval=1h', '--strict-reconfig-check=false']);
-    await until('a leader', () => cluster.leader !== undefined);
     const leader = cluster.leader!.member;
     const [left] = cluster.followers();
     const { member } = left!;
@@ -87,17 +85,12 @@ describe('the leader of a two-member cluster', () => {
       });
     });
     expect(durable).toBe(true);
-    await until(
-      'the end of the other',
-      () => cluster.fatal.length > 0 || leader.cluster.isRemoved(leader.memberId),
-      4000,
-    );
+    await until('the end of the other', () => cluster.fatal.length > 0 || leader.cluster.isRemoved(leader.memberId));
   });
 
   it('delays lease renewals while its raft loop is stalled', async () => {
     cluster = new TestCluster(['a', 'b']);
     await cluster.start();
-    await until('a leader', () => cluster.leader !== undefined);
     const { member } = cluster.leader!;
     const { ID } = await cluster.leader!.channel().unary(Lease.leaseGrant, { TTL: 60 });
     const answers: (Status | number | undefined)[] = [];

@@ -56,9 +56,9 @@ it('top and doctor show a denial to root alone, after its client has disconnecte
   for (let i = 0; i < 2; i++) await expect(shop.list('secret/')).rejects.toMatchObject(denied);
   shop.close();
   await addUser('other');
-  const commands = 'tsetcd doctor; tsetcd top --once --interval=500ms; true';
+  const commands = 'tsetcd doctor; tsetcd top --once; true';
   const entry =
-    /^denied +shop: Range needs read access to the prefix "secret\/" \(2 times, \d+ s ago\)\n +tsetcd role grant-permission shop read secret\/ --prefix$/gm;
+    /^denied +shop: Range needs read access to the prefix "secret\/" \(2 times, \d+ s ago\)\n +tsetcd role grant-permission shop read secret\/ --prefix --extend$/gm;
   expect((await bash(commands)).match(entry)).toHaveLength(2);
   expect(await bash(commands, 'other')).not.toContain('secret/');
 });
@@ -73,19 +73,24 @@ it.each([
 ])('the suggested command is short text, and allows the read: %s', async (name, range) => {
   const client = await addUser(name);
   await expect(client.call(KV.range, range)).rejects.toMatchObject(denied);
-  const [{ needs, commands }] = await denialsOf(name);
+  const [{ needs, commands, grant }] = await denialsOf(name);
+  expect(needs).toBe(`read access to ${grant?.range}`);
   expect([needs, ...commands].join()).toMatch(/^[ -~]{1,700}$/);
   await allow(name);
   await client.call(KV.range, range);
   expect(await denialsOf(name)).toMatchObject([{ count: 1, isAllowedNow: true, commands: [] }]);
 });
 
-it('a suggested write permission keeps the read permission, and goes to the least shared role', async () => {
+it('a suggested write permission keeps the read permission, and goes to a role that is not shared', async () => {
   await addUser('reader', ['all-staff']);
   const client = await addUser('writer', ['all-staff', 'mine']);
   await root.call(Auth.roleGrantPermission, { name: 'mine', perm: { key: bytes('k') } });
   await expect(client.put('k', 'v')).rejects.toMatchObject(denied);
-  expect(await denialsOf('writer')).toMatchObject([{ commands: ['tsetcd role grant-permission mine readwrite k'] }]);
+  expect(await denialsOf('writer')).toMatchObject([
+    { commands: ['tsetcd role grant-permission mine write k --extend'] },
+  ]);
+  await allow('writer');
+  expect((await root.call(Auth.roleGet, { role: 'mine' })).perm).toMatchObject([{ permType: 2 }]);
 });
 
 it('the suggested commands allow a lock to a user without a role, also under another lease', async () => {
@@ -111,11 +116,11 @@ it('names the key of a lease that denies a call, and suggests nothing for an adm
   ]);
 });
 
-it("doctor names the role's other users before the grant", async () => {
+it('doctor suggests a new role instead of a shared one', async () => {
   for (const name of ['bob', 'carol']) await addUser(name, ['team']);
   await expect((await addUser('alice', ['team'])).get('plans')).rejects.toMatchObject(denied);
   expect(await bash('tsetcd doctor; true')).toMatch(
-    /other users: bob, carol\n +tsetcd role grant-permission team read plans\n/,
+    /role add only-alice\n +tsetcd user grant-role alice only-alice\n +tsetcd role grant-permission only-alice read plans --extend\n/,
   );
 });
 

@@ -2,11 +2,13 @@
 import { join } from 'node:path';
 import { atFileEnd } from '../../../support/teardown.ts';
 import { freePorts, MemberProcess, referenceBin, scratch } from '../../../support/member.ts';
+import { waitForStableLeader } from '../../../support/net/stable-leader.ts';
 
 /** The executable name of each release. Plain `etcd` is 3.7, the version that tsetcd reimplements. */
 export const releases = ['etcd-3.4', 'etcd-3.5', 'etcd-3.6', 'etcd'] as const;
 
-const args = ['--heartbeat-interval=30', '--election-timeout=300', '--pre-vote'];
+// etcd 3.4 checks passwords while it applies entries, so slow logins would stall a busy member.
+const fixedArgs = ['--pre-vote', '--bcrypt-cost=4'];
 
 export interface ReleaseCluster {
   readonly members: readonly MemberProcess[];
@@ -14,7 +16,10 @@ export interface ReleaseCluster {
   remove(): Promise<void>;
 }
 
-export async function startRelease(release: string, size: number): Promise<ReleaseCluster> {
+/** @param electionTimeoutMs  a longer stall starts an election; the default suits tests that kill members */
+export async function startRelease(release: string, size: number, electionTimeoutMs = 300): Promise<ReleaseCluster> {
+  const timing = [`--heartbeat-interval=${electionTimeoutMs / 10}`, `--election-timeout=${electionTimeoutMs}`];
+  const args = [...timing, ...fixedArgs];
   const temp = scratch();
   const ports = await freePorts(2 * size);
   const own = Array.from({ length: size }, (_, i) => ({
@@ -34,5 +39,7 @@ export async function startRelease(release: string, size: number): Promise<Relea
   });
   for (const member of members) member.spawn();
   for (const member of members) await member.ready();
-  return { members, endpoints: members.map(({ endpoint }) => endpoint), remove };
+  const endpoints = members.map(({ endpoint }) => endpoint);
+  await waitForStableLeader(endpoints);
+  return { members, endpoints, remove };
 }

@@ -20,7 +20,7 @@ export const faults = [
         'return;',
       ],
       [
-        'src/commands/cluster/rescue.ts',
+        'src/ops/rescue/decide.ts',
         'if (serving !== undefined)',
         "if (serving?.status !== undefined && serving.endpoint !== '')",
       ],
@@ -116,7 +116,7 @@ export const faults = [
       [
         'src/ops/doctor/member-rules.ts',
         'yield mayLeadElsewhere(c)',
-        'yield mayLeadElsewhere(c) && c.met.length === 0',
+        'yield mayLeadElsewhere(c) && c.responding.length === 0',
       ],
     ],
   },

@@ -244,7 +244,7 @@ it('SegmentWriter writes nothing to an outdated copy of the storage, which would
     await vi.advanceTimersByTimeAsync(pieceMs);
   };
   const isStored = (main: number): Promise<void> =>
-    vi.waitFor(async () => expect(await restorable(storage)).toBe(main));
+    vi.waitFor(async () => expect(await restorable(storage)).toBe(main), 10_000);
   await writer.cover(0);
   await add(11);
   await isStored(11);
@@ -274,7 +274,7 @@ it('SegmentWriter continues when its last segment was pruned because a backup co
   };
   const piece = (): string | undefined => [...storage.files.keys()].find((name) => name.endsWith('.changes'));
   await add(11);
-  await vi.waitFor(() => expect(piece()).toContain('11-11'));
+  await vi.waitFor(() => expect(piece()).toContain('11-11'), 10_000);
   await storage.remove(piece() ?? '');
   const stem = newBackupId(1000);
   const ids = { clusterId: 'c', memberId: 'm', host: 'h', version: 'v', sha256: 's' };
@@ -297,7 +297,7 @@ it('SegmentWriter continues when its last segment was pruned because a backup co
   for (let i = 0; i < 3; i++) await writer.checkStorage();
   expect(lists).toBe(1);
   await add(12);
-  await vi.waitFor(() => expect(piece()).toContain('12-12'));
+  await vi.waitFor(() => expect(piece()).toContain('12-12'), 10_000);
   await writer.end(new AbortController().signal);
 });
 

@@ -1,5 +1,5 @@
 // Tests that age-encrypted backups can be decrypted by tsetcd, by the age library and by the `age` program.
-import { armor, Decrypter, generateHybridIdentity, generateIdentity, identityToRecipient } from 'age-encryption';
+import { armor, Decrypter, generateHybridIdentity, generateX25519Identity, identityToRecipient } from 'age-encryption';
 import { randomBytes } from 'node:crypto';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { DiskFile } from '../../../../src/base/disk.ts';
@@ -14,7 +14,7 @@ let identity = '';
 let other = '';
 let encryption: AgeEncryption;
 beforeAll(async () => {
-  [identity, other] = [await generateIdentity(), await generateIdentity()];
+  [identity, other] = [await generateX25519Identity(), await generateX25519Identity()];
   encryption = new AgeEncryption({
     recipients: [await identityToRecipient(identity), await identityToRecipient(other)],
   });

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { judgeLastRun } from '../../../../src/bulk/locks/last-run.ts';
+import { judgeLastRun, skipMissedPeriods } from '../../../../src/bulk/locks/last-run.ts';
 
 const minute = 60_000;
 
@@ -15,4 +15,14 @@ it.each([
 ])('judges an hourly run when %s', (_, lastMinute, nowMinute, verdict) => {
   const run = { name: 'job', periodMs: 60 * minute, startedAtMs: 0 };
   expect(judgeLastRun(run, lastMinute && lastMinute * minute, nowMinute * minute)).toBe(verdict);
+});
+
+it.each([
+  [-5, 0],
+  [59, 0],
+  [60, 60],
+  [250, 240],
+])('an hourly run that has waited for %i minutes is recorded at minute %i', (waited, recorded) => {
+  const run = { name: 'job', periodMs: 60 * minute, startedAtMs: 0 };
+  expect(skipMissedPeriods(run, waited * minute).startedAtMs).toBe(recorded * minute);
 });

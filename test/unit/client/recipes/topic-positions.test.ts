@@ -1,5 +1,5 @@
 // Tests a Topic subscriber's stored position: where it starts, when it is committed, and resuming after a compaction.
-import { beforeEach, describe, expect, it, vi } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { WatchResponse, type WatchRequest } from '../../../../src/api/gen/etcdserverpb.ts';
 import type { MessageInit } from '../../../../src/api/proto-io.ts';
 import { Client } from '../../../../src/client/client.ts';
@@ -23,7 +23,7 @@ const published = (...revisions: number[]): void =>
   });
 /** Waits until the given stream is opened, confirms its watch, and returns the watch's start revision. */
 async function watched(stream: number): Promise<number | undefined> {
-  await vi.waitFor(() => expect(script.streams.length).toBe(stream));
+  await expect.poll(() => script.streams.length).toBe(stream);
   answer({ header: { revision: 40 }, created: true });
   return script.last.sent[0]?.createRequest?.startRevision;
 }
@@ -61,7 +61,7 @@ describe('a Topic subscriber', () => {
       written(31),
     );
     const second = news.next();
-    await vi.waitFor(() => expect(script.calls.length).toBe(4));
+    await expect.poll(() => script.calls.length).toBe(4);
     expect(script.calls[3]?.request).toMatchObject({
       compare: [{ modRevision: 10 }],
       success: [{ requestPut: { value: b('12') } }],

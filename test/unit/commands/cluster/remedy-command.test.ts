@@ -19,6 +19,12 @@ it.each<[string, DoctorConnectionArgs, everywhere: string, toOne: string]>([
   ['the context in use', called([], { context: 'prod' }), 'tsetcd x', 'tsetcd x --endpoints=a:1 --context=prod'],
   ['a named context', called(['--context=prod']), 'tsetcd x --context=prod', 'tsetcd x --endpoints=a:1 --context=prod'],
   [
+    'the namespace of a context',
+    called([], { namespaceSource: 'context' }),
+    "tsetcd x --namespace='*'",
+    "tsetcd x --endpoints=a:1 --namespace='*'",
+  ],
+  [
     'an SRV domain',
     called(['--discovery-srv=example.test']),
     'tsetcd x --discovery-srv=example.test',

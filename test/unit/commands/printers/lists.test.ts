@@ -288,7 +288,7 @@ it('makePrinter rejects unknown formats, and formats that a response does not su
     exit: 4,
     message: 'unsupported output format',
   });
-  const table = await makePrinter('table', options(), true);
+  const table = await makePrinter('table', options(), false);
   expect(() => table.print('put', made(KV.put, { header }))).toThrow('table not supported as output format');
   expect(() => table.range({ header, more: false, count: 0 })).toThrow('table not supported as output format');
 });

@@ -262,6 +262,8 @@ describe('doctor on member metrics', () => {
     [150_000, 50_000, 10_000, true],
     [150_000, 50_001, 10_000, false],
     [100_000, -1, 10_000, true],
+    [10_000_000_004, -1, 4, false],
+    [10_000_100_000, -1, 10_000, true],
   ])(
     'decides whether to advise compaction at revision %d, compacted at %d, with %d keys',
     (revision, compacted, keys, told) => {

@@ -222,9 +222,9 @@ it('RoleGet reports read-write permission on all keys for the root role', () => 
 });
 
 describe('BucketAuthStore and JWTs', () => {
-  /** A store in which root has this hash, and every token is root's from revision 3, with another member's stamp. */
+  /** A store in which root has this hash, and every token is root's from revision 4, with another member's stamp. */
   function makeJwtStore(hash: string): BucketAuthStore {
-    const info = () => ({ username: 'root', revision: 3, passwordStamp: 'of another hash' });
+    const info = () => ({ username: 'root', revision: 4, passwordStamp: 'of another hash' });
     const store = makeStore({
       tokens: { ...tokens, info },
       hasher: { ...plainHasher, compare: (_, __, done) => done(undefined, true) },
@@ -241,8 +241,42 @@ describe('BucketAuthStore and JWTs', () => {
 
   it('accepts a token after an unrelated change, although etcd 3.4 gave each member another hash', () => {
     const store = makeJwtStore('hash');
+    const logged = InternalRaftRequest.decode(
+      InternalRaftRequest.encode({ authUserChangePassword: { name: 'root', password: 'plain' } }),
+    );
+    store.apply((store.hashLoggedPassword(logged) as { request: InternalRaftRequest }).request);
+    expect(identify(store)).toMatchObject({ error: undefined, info: { username: 'root' } });
     change(store, { authRoleAdd: { name: 'other' } });
     expect(identify(store)).toMatchObject({ error: undefined, info: { username: 'root' } });
+  });
+
+  it.each([0, 1, 2, 5])('after a restore, a new password revokes a token from %i changes after the backup', (later) => {
+    let token: AuthInfo = { username: 'root', revision: 3 };
+    const backend = new ModelBackend();
+    const open = () => makeStore({ backend, tokens: { ...tokens, info: () => token } });
+    const logIn = (store: BucketAuthStore, revision: number): void => {
+      token = { username: 'root', revision: store.revision };
+      const peer = { address: '', commonName: undefined, viaGateway: false };
+      token = { ...store.loginOf(new Map([['token', ['jwt']]]), peer)!, revision };
+    };
+    const original = open();
+    change(original, { authUserAdd: { name: 'root', hashedPassword: btoa('stolen') } });
+    change(original, { authUserGrantRole: { user: 'root', role: 'root' } });
+    change(original, { authEnable: {} });
+    logIn(original, original.revision + later);
+
+    const restored = open();
+    expect(identify(restored).error).toBeUndefined();
+    change(restored, { authUserChangePassword: { name: 'root', hashedPassword: btoa('new') } });
+    for (let i = 0; i < 6; i++) {
+      expect(identify(restored).error).toBe(errors.invalidAuthToken);
+      change(restored, { authRoleAdd: { name: `role${i}` } });
+    }
+    logIn(restored, restored.revision);
+    expect(identify(restored).error).toBeUndefined();
+    // A member that lags accepts a token for a password that it has not applied yet.
+    token = { ...token, revision: restored.revision + 1, passwordStamp: 'of the next hash' };
+    expect(identify(restored).error).toBeUndefined();
   });
 
   it('still refuses a token after the same password was set, once it has loaded the stored state', () => {

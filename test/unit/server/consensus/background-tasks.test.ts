@@ -29,12 +29,13 @@ class Bench {
   readonly proposed: Proposed[] = [];
   readonly leadership = { isLeader: true };
   readonly raft = { term: 4 };
-  readonly members = [{ id: 1n }, { id: 2n }];
+  readonly members = [1n, 2n].map((id) => ({ id, name: '', clientUrls: [] }));
   readonly cluster = {
     clusterId: 9n,
     version: undefined as string | undefined,
     downgrade: { enabled: false, targetVersion: '' },
     members: () => this.members,
+    onChange: () => undefined,
   };
   versions = new Map([[2n, { server: '3.7.4', cluster: '3.7.0' }]]);
   /** The pending requests for the peers' versions. If undefined, the peers respond immediately. */
@@ -55,6 +56,7 @@ class Bench {
       config: { name: 'a', advertiseClientUrls: ['http://a:1'], ...config },
       memberId: 1n,
       serverVersion: '3.7.1',
+      directoryId: 'd1',
       raft: this.raft,
       cluster: this.cluster,
       lessor: {
@@ -111,7 +113,10 @@ describe('publishing member attributes', () => {
     let done = 0;
     bench.duties.publish(() => done++);
     expect(bench.proposed[0]?.request).toEqual({
-      clusterMemberAttrSet: { memberID: 1n, memberAttributes: { name: 'a', clientUrls: ['http://a:1'] } },
+      clusterMemberAttrSet: {
+        memberID: 1n,
+        memberAttributes: { name: 'a', clientUrls: ['http://a:1'], directoryId: 'd1' },
+      },
     });
     bench.answer(errors.timeout);
     expect(bench.proposed).toEqual([]);

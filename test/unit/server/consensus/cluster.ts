@@ -13,6 +13,7 @@ import type { BackendView } from '../../../../src/store/backend.ts';
 import { BoltSnapshot } from '../../../../src/store/bbolt/bolt-snapshot.ts';
 import { hex16 } from '../../../../src/server/wal/format.ts';
 import type { RunningServer } from '../../../../src/server/server-types.ts';
+import { waitForStableLeaderInProcess } from '../../../support/net/stable-leader.ts';
 
 const clock = new RealClock();
 
@@ -31,8 +32,10 @@ export class TestCluster {
     for (const name of names) this.disks.set(name, new MemoryDisk(clock));
   }
 
+  /** Resolves once all members agree on a leader, and know each other's names and client URLs. */
   async start(flags: readonly string[] = []): Promise<void> {
     await Promise.all(this.#names.map((name) => this.startOne(name, flags)));
+    await waitForStableLeaderInProcess([...this.servers.values()].map(({ member }) => member));
   }
 
   async startOne(name: string, flags: readonly string[] = []): Promise<void> {

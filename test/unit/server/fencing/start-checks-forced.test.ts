@@ -28,7 +28,7 @@ const all = [1n, 2n, 3n].map(member);
 interface Case {
   readonly flags?: readonly string[];
   /** The members that were removed by forcing a new cluster, if no client has written since. */
-  readonly left?: readonly ClusterMember[];
+  readonly forcedOut?: readonly ClusterMember[];
   readonly serving?: string | undefined;
   /** The member list, as the peers report it. */
   readonly now?: readonly ClusterMember[];
@@ -70,7 +70,7 @@ function start(how: Case): Promise<void> {
   const backend = { entries: (bucket: string) => (bucket === 'members' ? entries : []) };
   const config = { ...configFromArgs(flags), initialAdvertisePeerUrls: [at], dataDir: how.dataDir ?? '/data' };
   const log = { ...silentLog, info: (_: string, fields?: LogFields) => void how.said?.push(fields?.['event']) };
-  const own = { memberId: 1n, clusterId: 7n, left: how.left ?? [] };
+  const own = { memberId: 1n, clusterId: 7n, forcedOut: how.forcedOut ?? [] };
   const { disk = newDisk() } = how;
   return checkForcedStart(
     { config, remote, backend, log, disk, paths: { memberDir: 'member' } } as unknown as BootstrapOptions,
@@ -83,7 +83,7 @@ it('checkForcedStart rejects --force-new-cluster while other members are serving
 });
 
 const nobody = { serving: 'nobody', running: [] };
-const rescued: Case = { flags: [], left: all.slice(1) };
+const rescued: Case = { flags: [], forcedOut: all.slice(1) };
 
 it('checkForcedStart rejects a rescued member while peers serve, and names the pre-rescue copy', async () => {
   await expect(start(rescued)).rejects.toThrow(

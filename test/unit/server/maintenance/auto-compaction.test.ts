@@ -9,6 +9,7 @@ import { FakeClock } from '../../../support/fake-clock.ts';
 function run(
   mode: '' | 'periodic' | 'revision',
   retention: number,
+  isSkipped = (_revision: number) => false,
 ): {
   clock: FakeClock;
   member: { isLeader: boolean; kv: { currentRev: number } };
@@ -23,7 +24,8 @@ function run(
   const member = {
     clock,
     isLeader: true,
-    kv: { currentRev: 1 },
+    kv: { currentRev: 1, compactRev: -1 },
+    backend: { scan: (main: number) => ({ next: () => (isSkipped(main) ? undefined : { main }), close() {} }) },
     config: { autoCompactionMode: mode, autoCompactionRetentionValue: retention },
     propose(r: { compaction: { revision: number } }, _auth: undefined, completion: ProposalCallback) {
       if (!fail.on) compacted.push(r.compaction.revision);
@@ -119,6 +121,17 @@ describe('revision auto-compaction', () => {
     t.clock.advance(5 * minute);
     t.clock.advance(5 * minute);
     expect(t.compacted).toEqual([250]);
+  });
+
+  it('keeps the history before a promotion until the retained revisions have followed it', () => {
+    const raised = 10_000_000_500;
+    const t = run('revision', 100, (revision) => revision > 500 && revision < raised);
+    t.member.kv.currentRev = raised + 99;
+    t.clock.advance(5 * minute);
+    expect({ compacted: t.compacted, allowed: t.allowed() }).toEqual({ compacted: [], allowed: 0 });
+    t.member.kv.currentRev++;
+    t.clock.advance(5 * minute);
+    expect(t.compacted).toEqual([raised]);
   });
 
   it('runs only on the leader, once the revision exceeds the retention', () => {

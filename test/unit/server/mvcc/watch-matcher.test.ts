@@ -1,6 +1,7 @@
 // Tests that WatchMatcher agrees with a linear search as watchers are added and removed, and stays fast with many.
 import assert from 'node:assert/strict';
 import { expect, test } from 'vitest';
+import { readThreadCpuMs } from '../../../support/resource-usage.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { WatchMatcher, type WatchedKeyRange } from '../../../../src/server/mvcc/watch-matcher.ts';
 
@@ -61,13 +62,13 @@ test('WatchMatcher stays fast with 20,000 ranges added in sorted order', () => {
   }
   for (const item of items) matcher.add(item);
   const found: Item[] = [];
-  const start = performance.now();
+  const beforeMs = readThreadCpuMs();
   for (let n = 0; n < 20_000; n++) {
     matcher.find(`p${String(n).padStart(6, '0')}/x`, found);
     assert.equal(found.length, 1);
   }
   // A linear search would take minutes.
-  expect(performance.now() - start).toBeLessThan(5000);
+  expect(readThreadCpuMs() - beforeMs).toBeLessThan(5000);
   for (const item of items) matcher.delete(item);
   expect(matcher.size).toBe(0);
 });

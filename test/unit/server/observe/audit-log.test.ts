@@ -252,11 +252,11 @@ describe('AuditLog: written keys', () => {
     expect(entry).not.toHaveProperty('succeeded');
   });
 
-  it('lists at most 1,000 writes and counts the rest', () => {
-    const success = Array.from({ length: 1001 }, (_, i) => put(`k${i}`));
+  it('lists at most 4,096 writes and counts the rest', () => {
+    const success = Array.from({ length: 4097 }, (_, i) => put(`k${i}`));
     const answer = [TxnResponse.encode({ succeeded: true, responses: success.map(() => ({ responsePut: {} })) })];
     const entry = ended(audit(), KV.txn, { success }, { answer });
-    expect([(entry?.['written'] as unknown[]).length, entry?.['more-written']]).toEqual([1000, 1]);
+    expect([(entry?.['written'] as unknown[]).length, entry?.['more-written']]).toEqual([4096, 1]);
   });
 
   it('records the number of keys that a DeleteRange deleted', () => {

@@ -309,17 +309,45 @@ describe('salvage of a corrupt bbolt file', () => {
     await migrateToEtcd(tool, { dataDir: '/ts', ...plain, to: '/etcd' });
     const path = '/etcd/member/snap/db';
     const file = readDiskFile(disk, path);
-    // Give the page that holds this value a wrong page ID.
-    const page = Math.floor(file.indexOf('value 200 ') / 4096);
+    // Give the leaf that holds this value a wrong page ID. Only a leaf's first page has one.
+    let page = Math.floor(file.indexOf('value 200 ') / 4096);
+    while (file.readBigUInt64LE(page * 4096) !== BigInt(page)) page--;
+    const rowsInLeaf = file.readUInt16LE(page * 4096 + 10);
     file.writeUInt32LE(1, page * 4096);
     writeDiskFile(disk, path, file);
     await expect(readSnapshotStatus(tool, path)).rejects.toThrow(withReason('pageIdMismatch', `page ${page}:`));
     await restoreSnapshot(salvaging(), { ...restoreDefaults, path, skipHashCheck: true, dataDir: '/new' });
     expect(lines).toEqual([mentioning(`${path}: page ${page}:`, 'ID 1')]);
     const found = keysIn(disk, '/new/member/snap/db.store');
-    expect(found.length).toBeGreaterThan(350);
+    expect(found.length).toBeGreaterThan(100);
+    expect(found).toHaveLength(rows.length - rowsInLeaf);
     expect(found).not.toContain(202);
   });
+
+  it.each([0, 0xa5, 'abcdefghijklmnopqrstuvwxyz'])(
+    'loses only the rows that touch a block filled with %j',
+    async (filler) => {
+      const snapshot = await buildSnapshot({ rows: [...rows], entries: sample.entries });
+      const intact = new Set(rows.map(({ value }) => Buffer.from(value).toString('hex')));
+      for (const row of [100, 120, 140]) {
+        const { disk, salvaging } = await restored();
+        const file = Buffer.from(snapshot);
+        const start = Math.floor(file.indexOf(`value ${row} `) / 4096) * 4096;
+        writeDiskFile(disk, '/bad.db', file.fill(filler, start, start + 4096));
+        await restoreSnapshot(salvaging(), {
+          ...restoreDefaults,
+          path: '/bad.db',
+          skipHashCheck: true,
+          dataDir: '/new',
+        });
+        const backend = openAt(disk, '/new/member/snap/db.store');
+        const values = contentOfBackend(backend).rows.map(({ value }) => Buffer.from(value).toString('hex'));
+        expect(values.filter((value) => !intact.has(value))).toEqual([]);
+        // A block holds parts of at most 20 rows.
+        expect(values.length).toBeGreaterThanOrEqual(rows.length - 20);
+      }
+    },
+  );
 
   it('loses only one row when its revision is corrupted to a higher value', async () => {
     const { disk, tool, salvaging, lines } = await restored();

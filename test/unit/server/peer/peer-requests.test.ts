@@ -53,7 +53,10 @@ describe('fetchPeerVersion', () => {
     [undefined, { server: '3.7.1', cluster: 'not_decided' }],
   ])("returns the peer's versions when the cluster version is %s", (version, expected) => {
     const port = new PeerPort({ cluster: { version }, backend: { get: () => utf8Bytes('3.6.0') } });
-    expect(told<unknown>((done) => fetchPeerVersion(port.client, timeoutMs, done))[0]).toEqual(expected);
+    expect(told<unknown>((done) => fetchPeerVersion(port.client, timeoutMs, done))[0]).toEqual({
+      ...expected,
+      appliesRaise: true,
+    });
     expect(JSON.parse(port.request('GET', '/version').text)).toMatchObject({ storage: '3.6.0' });
   });
 

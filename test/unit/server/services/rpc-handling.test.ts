@@ -197,7 +197,7 @@ describe('Snapshot RPC', () => {
     expect(data.length).toBe(401_408);
     expect(Buffer.from(blobs.at(-1) ?? emptyBytes)).toEqual(createHash('sha256').update(data).digest());
     expect(s.received.at(-2)?.remainingBytes).toBe(0);
-    expect(blobs.slice(0, -2).every((b) => b.length === 32_768)).toBe(true);
+    expect(blobs.slice(0, -2).every((b) => b.length === 32_704)).toBe(true);
     expect(services.snapshots.readers).toBe(0);
   });
 

@@ -16,6 +16,7 @@ import {
   encodeLargeDelivery,
 } from '../../../../src/server/services/watch-encoder.ts';
 import type { WatchEvent } from '../../../../src/server/mvcc/types.ts';
+import { readThreadCpuMs } from '../../../support/resource-usage.ts';
 import { until } from '../../../support/wait.mjs';
 import { ServicesFixture } from './raftless-member.ts';
 
@@ -164,17 +165,17 @@ describe('watch response encoding', () => {
 });
 
 describe('a watch stream', () => {
-  it('notifies 10,000 watchers of one key within three seconds', async () => {
+  it('notifies 10,000 watchers of one key within three seconds of CPU time', async () => {
     const services = new ServicesFixture();
     const w = services.stream(Watch.watch);
     const n = 10_000;
     for (let i = 0; i < n; i++) w.stream.send(create('k'));
     await until(() => w.received.length === n);
-    const start = performance.now();
+    const beforeMs = readThreadCpuMs();
     await services.put('k', 'v');
     await until(() => w.received.length === 2 * n);
     // The time limit is generous, since the in-process channel also decodes every response.
-    expect(performance.now() - start).toBeLessThan(3000);
+    expect(readThreadCpuMs() - beforeMs).toBeLessThan(3000);
     expect(new Set(w.received.slice(n).map((m) => m.watchId)).size).toBe(n);
     w.stream.cancel();
     await until(() => services.member.kv.watchers.watcherCount === 0);

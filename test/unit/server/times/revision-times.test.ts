@@ -378,10 +378,10 @@ describe('revision timestamping in a cluster', () => {
   });
 });
 
-it.each([1, -1])('RevisionTimes encodes its times for a peer whose start revision has the sign %i', (sign) => {
+it.each([60, -60])('RevisionTimes encodes its times for a peer that asks from revision %i', (from) => {
   const life = hour(0, 0, 0);
   const table = new RevisionTimesTable();
-  const steps = decodeRevisionTimes(Buffer.concat([...life.times.encoded(sign * 60)]), table);
+  const steps = decodeRevisionTimes(Buffer.concat([...life.times.encoded(from)]), table);
   while (steps.next().done !== true);
   expect(table.find(61)).toMatchObject({ time: 1_700_003_600, user: 'ann' });
 });

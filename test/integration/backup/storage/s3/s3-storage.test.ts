@@ -4,7 +4,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { BackupError } from '../../../../../src/backup/backup-error.ts';
 import { S3Storage, type S3StorageOptions } from '../../../../../src/backup/storage/s3/s3-storage.ts';
 import type { S3Credentials } from '../../../../../src/backup/storage/s3/s3-credentials.ts';
-import { resolveS3Settings } from '../../../../../src/backup/storage/s3/s3-settings.ts';
+import { resolveS3Settings, type S3Settings } from '../../../../../src/backup/storage/s3/s3-settings.ts';
 import { RealDisk } from '../../../../../src/host/disk/real-disk.ts';
 import { unreachableEndpoint } from '../../../../support/unreachable-endpoint.ts';
 import {
@@ -21,10 +21,12 @@ let service: FakeS3Server;
 /** The requested retry delays, in ms. They are recorded instead of awaited. */
 let pauses: number[];
 let nowMs: () => number;
+let usual: S3Settings;
 
 beforeEach(async () => {
   [service, pauses, nowMs] = [new FakeS3Server(), [], () => Date.now()];
   await service.listen();
+  usual = await settingsOf(service.endpoint);
 });
 afterEach(async () => service.close());
 
@@ -42,8 +44,9 @@ const env = {
   AWS_SECRET_ACCESS_KEY: 'secret',
   AWS_REGION: 'here',
 };
-const bucket = (options: S3StorageOptions = {}, endpoint = service.endpoint, at = place): S3Storage =>
-  new S3Storage(at, resolveS3Settings(at, endpoint, env), new RealDisk(), { time, ...options });
+const settingsOf = (endpoint: string, at = place): Promise<S3Settings> => resolveS3Settings(at, endpoint, env);
+const bucket = (options: S3StorageOptions = {}, settings = usual): S3Storage =>
+  new S3Storage(place, settings, new RealDisk(), { time, ...options });
 const failure = (call: Promise<unknown>): Promise<string> =>
   call.then(
     () => 'none',
@@ -88,7 +91,10 @@ describe('S3 storage: small files', () => {
       limits.push(ms);
       return AbortSignal.abort(new Error('too late'));
     };
-    const b = bucket({ time: { ...time, limit } }, `http://127.0.0.1:${(silent.address() as AddressInfo).port}`);
+    const b = bucket(
+      { time: { ...time, limit } },
+      await settingsOf(`http://127.0.0.1:${(silent.address() as AddressInfo).port}`),
+    );
     expect(await failure(b.write('etcd-1', Buffer.alloc(50_000)))).toContain('does not answer');
     expect(limits).toEqual([6000, 11_000, 21_000, 31_000, 31_000]);
     silent.close();
@@ -249,7 +255,7 @@ describe('S3 storage: listing', () => {
     async (encodes) => {
       service.encodes = encodes;
       for (const prefix of prefixes) {
-        const b = bucket({}, service.endpoint, `s3://bkt/${prefix}`);
+        const b = bucket({}, await settingsOf(service.endpoint, `s3://bkt/${prefix}`));
         await b.write('etcd-1.json', Buffer.from('x'));
         expect([...service.files.keys()], prefix).toEqual([`${prefix}/etcd-1.json`]);
         service.uploads.set('1', { key: `${prefix}/etcd-2.db`, parts: [] });
@@ -380,12 +386,7 @@ describe('S3 storage: transient errors', () => {
       secretAccessKey: 'secret',
       sessionToken: token(),
     });
-    return new S3Storage(
-      place,
-      { ...resolveS3Settings(place, service.endpoint, env), loadCredentials },
-      new RealDisk(),
-      { time },
-    );
+    return new S3Storage(place, { ...usual, loadCredentials }, new RealDisk(), { time });
   };
 
   it.each([
@@ -425,7 +426,7 @@ describe('S3 storage: unavailable service', () => {
   });
 
   it('reports ECONNREFUSED after four retries', async () => {
-    expect(await failure(bucket({}, `http://${unreachableEndpoint}`).read('a'))).toBe(
+    expect(await failure(bucket({}, await settingsOf(`http://${unreachableEndpoint}`)).read('a'))).toBe(
       `http://${unreachableEndpoint} does not answer: connect ECONNREFUSED ${unreachableEndpoint}`,
     );
     expect(pauses).toHaveLength(4);

@@ -43,6 +43,7 @@ beforeAll(async () => {
   cli = await CliFixture.open();
   await cli.put(keys);
   writeFileSync(join(dir, 'app.yaml'), 'app/host: db\n');
+  writeFileSync(join(dir, 'other.yaml'), 'web/host: db\n');
   writeFileSync(join(dir, 'all.tmpl'), '{{range .kvs}}{{.key}} {{end}}');
   await run('backup run --to backups');
 });
@@ -53,6 +54,9 @@ beforeEach(async () => {
 
 /** A line for each place that takes a prefix, with % in that place. `selects` if its output names the selected keys. */
 const closed: Record<string, readonly { line: string; selects?: true }[]> = {
+  'diff --except': [{ line: 'diff -f other.yaml --prune * --except %' }],
+  'diff --prune': [{ line: 'diff -f app.yaml --prune %', selects: true }],
+  'rollback --except': [{ line: 'rollback * --except % --to=1 --dry-run' }],
   'apply --prune': [{ line: 'apply -f app.yaml --prune % --dry-run', selects: true }],
   'apply --to': [{ line: 'apply -f app.yaml --to %' }],
   copy: [{ line: 'copy % web/' }, { line: 'copy web/ %' }],
@@ -77,7 +81,7 @@ const shown: Record<string, string> = {
   tree: 'tree %',
 };
 /** Tested below, or in the command's own file. */
-const special = ['exec', 'top --prefix', 'grpc-proxy start --namespace'];
+const special = ['apply --except', 'exec', 'top --prefix', 'grpc-proxy start --namespace'];
 const etcdFlags = /^((get|del|watch|check \w+|role [\w-]+) --prefix|grpc-proxy start --[\w-]+-prefix)$/;
 
 it('knows every place in the command table that takes a prefix', () => {
@@ -117,7 +121,10 @@ describe.each(Object.values(closed).flat())('`$line`', ({ line: pattern, selects
     it('selects all keys with the spelling that the refusal of an empty prefix names', async () => {
       expect((await run(line(), '')).stderr).toContain("'*'");
       const { code, stdout, stderr } = await run(line(), '*');
-      expect({ code, output: stdout + stderr }).toEqual({ code: 0, output: expect.stringContaining('app-dev/host') });
+      expect({ code, output: stdout + stderr }).toEqual({
+        code: pattern.startsWith('diff') ? 1 : 0,
+        output: expect.stringContaining('app-dev/host'),
+      });
     });
 });
 
@@ -203,8 +210,8 @@ describe('a namespace without a separator', () => {
   const lines = [
     ...Object.values(shown).map((line) => line.replace('%', '*')),
     'apply -f app.yaml --prune * --max-deletes 9',
-    'del % --prefix',
-    'del % --from-key',
+    'del % --prefix --range',
+    'del % --from-key --range',
     'diff -f app.yaml',
     'exec * -- true',
     'export',
@@ -221,7 +228,7 @@ describe('a namespace without a separator', () => {
   it.each(lines)('is refused by `%s`, which runs with both spellings that it advises', async (pattern) => {
     const line = (namespace: string): string[] =>
       split(`--namespace=${namespace} ${pattern.replace('SELF', cli.member.endpoints[0]!)}`);
-    const options = { cwd: dir, stdin: '\ndel "" --prefix\n\n\n', env: { PATH: process.env['PATH'] } };
+    const options = { cwd: dir, stdin: '\ndel "" --prefix --range\n\n\n', env: { PATH: process.env['PATH'] } };
     const revision = await readRevision();
     expect(await cli.failure(line('app'), options)).toEqual(
       exitsWith(128, 'openPrefix', "--namespace='app*'", '--namespace=app/'),

@@ -74,15 +74,8 @@ it('reports a flag beside its variable in a sentence, and as etcdctl in a log li
   });
 });
 
-it('adds the release to `version` and a hint to `get -w table` only on a terminal', async () => {
-  for (const [line, addition] of [
-    ['version', 'Release: '],
-    ['get app/host -w table', '--columns'],
-  ] as const)
-    for (const terminal of [true, false]) {
-      const { stdout, stderr } = await run(line, { terminal });
-      expect((stdout + stderr).includes(addition)).toBe(terminal);
-    }
+it.each([true, false])('adds the release to `version` only on a terminal (%s)', async (terminal) => {
+  expect((await run('version', { terminal })).stdout.includes('Release: ')).toBe(terminal);
 });
 
 it.each([

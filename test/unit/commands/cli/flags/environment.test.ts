@@ -1,6 +1,10 @@
 // Tests setting global flags through `ETCDCTL_*` environment variables.
 import { expect, it } from 'vitest';
-import { applyEnvironmentToFlags, envVariableForFlag } from '../../../../../src/commands/cli/flags/environment.ts';
+import {
+  applyEnvironmentToFlags,
+  checkUnknownVariables,
+  envVariableForFlag,
+} from '../../../../../src/commands/cli/flags/environment.ts';
 import { ParsedFlags } from '../../../../../src/commands/cli/flags/flags.ts';
 import type { FlagSpec } from '../../../../../src/commands/cli/spec.ts';
 import { CommandError, ExitCode } from '../../../../../src/commands/process/exit.ts';
@@ -29,6 +33,7 @@ function read(env: NodeJS.ProcessEnv, ...words: string[]): { flags: ParsedFlags;
   };
   try {
     applyEnvironmentToFlags(flags, specs, env, warn);
+    checkUnknownVariables(flags, specs, env, warn, false);
     return { flags, warned, error: undefined };
   } catch (error) {
     return { flags, warned, error };

@@ -36,3 +36,10 @@ it('mergeTexts reports a conflict if both sides add the same JSON field on diffe
   expect(mergeTexts({ ...texts, theirs: json({ a: 1, x: 2, b: { c: 2 } }) }).conflicts).toBe(1);
   expect(mergeTexts({ ...texts, theirs: json({ a: 1, b: { x: 2, c: 2 } }) }).conflicts).toBe(0);
 });
+
+it('mergeTexts reports a conflict if both sides add the same setting to one section', () => {
+  const texts = { base: 'A=1\nB=2\n', mine: 'TIMEOUT=5\nA=1\nB=2\n' };
+  expect(mergeTexts({ ...texts, theirs: 'A=1\nB=2\nexport TIMEOUT=9\n' }).conflicts).toBe(1);
+  expect(mergeTexts({ ...texts, theirs: 'A=1\nB=2\n[db]\nTIMEOUT=9\n' }).conflicts).toBe(0);
+  expect(mergeTexts({ ...texts, theirs: 'A=1\nB=2\nB=3\n' }).conflicts).toBe(0);
+});

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { listTakenItemPrefixes } from '../../../../src/ops/mirror/taken-items.ts';
+import { listTakenItemPrefixes } from '../../../../src/ops/mirror/missed-items.ts';
 
 it.each([
   ['app/', ['__app/']],

@@ -5,8 +5,8 @@ import { execFile } from 'node:child_process';
 import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { library } from './loads.mjs';
-import { bin, commandFor, top } from './members.mjs';
+import { library } from '../loads.mjs';
+import { bin, commandFor, top } from '../members.mjs';
 
 /**
  * `ctl` is the client, `$p` a prefix that all callers share, `$me` the caller's own, and `$i` the number of its call.
