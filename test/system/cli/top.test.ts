@@ -1,5 +1,5 @@
 // Tests `tsetcd top`: one-off output for scripts and pipes, and the live view on a terminal.
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { type Client, connect, rpc } from '../../../src/client/index.ts';
 import {
   type MemberProcess,
@@ -10,6 +10,7 @@ import {
   referenceProgram,
   run,
 } from '../../support/member.ts';
+import { Relay } from '../../support/net/relay.ts';
 import { Terminal } from '../../support/terminal.ts';
 
 const kinds = (['tsetcd', 'etcd'] as const).filter(
@@ -40,7 +41,7 @@ describe.each(kinds)('`tsetcd top` against %s', { timeout: 120_000 }, (kind) => 
     client.close();
   });
   const top = (...words: readonly string[]): Promise<RunResult> =>
-    run(launcher, [program, 'top', `--endpoints=${member.endpoint}`, '--interval=1s', ...words]);
+    run(launcher, [program, 'top', `--endpoints=${member.endpoint}`, '--interval=3s', ...words]);
 
   it('reports request rates, latencies and hot keys as JSON', async () => {
     const { code, stdout } = await top('-w=json');
@@ -74,6 +75,16 @@ describe.each(kinds)('`tsetcd top` against %s', { timeout: 120_000 }, (kind) => 
     const jobs = await top('--prefix=job*', '--once');
     expect(jobs.stdout).toContain('jobs/');
     expect(jobs.stdout).not.toContain('hot/');
+  });
+
+  it('shows a member that takes longer to answer than the interval', async () => {
+    const relay = await Relay.start(member.endpoint);
+    onTestFinished(() => relay.close());
+    relay.delayResponses(550);
+    const words = ['top', `--endpoints=${relay.endpoint}`, '--interval=500ms', '-w=json'];
+    const { code, stdout, stderr } = await run(launcher, [program, ...words]);
+    expect(code, stderr).toBe(0);
+    expect(JSON.parse(stdout).members).toMatchObject([{ role: 'leader' }]);
   });
 
   it('pauses on p, quits on q and restores the terminal', async () => {

@@ -67,7 +67,7 @@ export async function runTop(
   options: TopOptions,
 ): Promise<number> {
   const client = await inv.client();
-  const probeTimeoutMs = Math.min(probeTimeoutMsMax, options.intervalMs, Math.max(1, inv.commandTimeoutMs));
+  const probeTimeoutMs = Math.min(probeTimeoutMsMax, Math.max(1, inv.commandTimeoutMs));
   const readings = new ClusterLoadSampler(
     { client: await inv.clientOptions(), probeTimeoutMs, lookup: findHostAddresses },
     client,
