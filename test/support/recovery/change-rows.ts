@@ -34,7 +34,13 @@ export interface ChangeCell extends Cell {
 type ChangeRow = Row<ChangeCell>;
 
 const deniedPermission = { permission: /permission denied/ };
-const deniedInGo = { ...deniedPermission, login: /authentication failed/ };
+const endsInGo = {
+  ...deniedPermission,
+  login: /authentication failed/,
+  // As on etcd, Go's client gives up reopening a watch if its login is interrupted, or if the member has no leader.
+  leader:
+    /getToken failed[^]*^(Error: |watch was canceled \()etcdserver: (leader changed|no leader|request timed out|server stopped)|^watch was canceled \(etcdserver: no leader\)/m,
+};
 
 /** Rejects when the program ends. */
 function toFailure(exit: Promise<unknown>): Promise<never> {
@@ -158,14 +164,14 @@ const job = [
 ];
 
 const goRows: Readonly<Record<string, ChangeRow>> = {
-  "Go's watch": follower(({ runGo }) => runGo(['watch', feedPrefix, '--prefix']), deniedInGo),
+  "Go's watch": follower(({ runGo }) => runGo(['watch', feedPrefix, '--prefix']), endsInGo),
   "Go's watch through the gRPC proxy": follower(
     async (cell) => cell.runGo(['watch', feedPrefix, '--prefix'], await startCellProxy(cell)),
-    deniedInGo,
+    endsInGo,
   ),
   "Go's lock": contest(
     ({ runGo, name, ttlSeconds }) => toContender(runGo(['lock', name, `--ttl=${ttlSeconds}`]), /^cell\d+\//m),
-    deniedInGo,
+    endsInGo,
     { leavesKey: true },
   ),
 };

@@ -65,8 +65,8 @@ const changes: Readonly<Record<string, Change>> = {
   'a compaction': {
     inject: async ({ admin }) => admin.compact((await admin.get('other')).header.revision, { physical: true }),
   },
-  'a rolling restart': { inject: (target) => target.restartInTurn() },
-  'a replaced member': { inject: (target) => target.replaceMember() },
+  'a rolling restart': { losses: ['leader'], inject: (target) => target.restartInTurn() },
+  'a replaced member': { losses: ['leader'], inject: (target) => target.replaceMember() },
   'another certificate revoked': {
     // Members examine the list every second.
     inject: (target) => (target.revokeAnotherCertificate(), sleep(1500)),

@@ -20,6 +20,7 @@ import { until } from '../wait.mjs';
  * - `keys`: the test case's own keys, if the restored backup lacks them.
  * - `login`: the password with which a program was started.
  * - `permission`: the user's permissions, for longer than a watch stream waits for them.
+ * - `leader`: the leader, together with a member's connections.
  */
 export type Loss =
   | 'session'
@@ -30,7 +31,8 @@ export type Loss =
   | 'revision'
   | 'keys'
   | 'login'
-  | 'permission';
+  | 'permission'
+  | 'leader';
 
 export interface RunningCommand {
   readonly output: () => string;
