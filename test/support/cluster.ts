@@ -9,6 +9,9 @@ import { until } from './wait.mjs';
 
 export type ServerKind = 'tsetcd' | 'etcd';
 
+/** A flag for tests that kill no leader, so that a busy machine causes no election. */
+export const lastingLeader = '--election-timeout=3000';
+
 export interface ClusterOptions {
   readonly kinds: readonly ServerKind[];
   /** Overrides the server program and its leading arguments, by member index. */

@@ -131,7 +131,7 @@ it.for(seeds)('tokens increase and members agree through fail-overs (seed %i)', 
     if (accident === 'paused') process.kill(victim.pid, 'SIGSTOP');
     const others = listEndpoints(standby.members.filter((member) => member !== victim));
     if (accident !== 'killed') await ok(`endpoint health --wait=30s --endpoints=${others}`);
-    const promotion = ok(`make-mirror --promote ${accident === 'killed' ? others : all}`);
+    const promotion = ok(`make-mirror --promote ${accident === 'killed' ? `${others} --command-timeout=30s` : all}`);
     if (accident === 'killed') {
       const raises = () => victim.log.split('revisionRaised').length;
       const known = raises();
@@ -150,11 +150,12 @@ it.for(seeds)('tokens increase and members agree through fail-overs (seed %i)', 
   }
   const client = standby.client(standby.member(0));
   for (const kind of referenceProgram('etcd') === undefined ? ['tsetcd'] : ['etcd', 'tsetcd']) {
-    await (
-      await standby.addMember(`joined-${kind}`, kind, (peerUrl) =>
-        client.call(rpc.Cluster.memberAdd, { peerURLs: [peerUrl] }),
-      )
-    ).start();
+    const joiner = await standby.addMember(`joined-${kind}`, kind, (peerUrl) =>
+      client.call(rpc.Cluster.memberAdd, { peerURLs: [peerUrl] }),
+    );
+    // A new member refuses to start if the peer that it asks does not list it yet.
+    await standby.converged();
+    await joiner.start();
     await standby.converged();
   }
   await client.compact(await standby.converged(), { physical: true });

@@ -2,7 +2,7 @@
 // unreachable URLs.
 import { afterEach, describe, expect, it } from 'vitest';
 import { clusterHealth, rpc } from '../../../src/client/index.ts';
-import { type ClusterOptions, type ServerKind, ProcessCluster } from '../../support/cluster.ts';
+import { type ClusterOptions, lastingLeader, type ServerKind, ProcessCluster } from '../../support/cluster.ts';
 import { unreachableEndpoint } from '../../support/unreachable-endpoint.ts';
 import { referenceProgram } from '../../support/member.ts';
 
@@ -61,7 +61,7 @@ describe.each(kinds)('clusterHealth with three %s members', { timeout: 120_000 }
   });
 
   it('counts members that require auth as up, with or without a login', async () => {
-    const c = await cluster(three(kind));
+    const c = await cluster({ ...three(kind), args: ['--bcrypt-cost=4', lastingLeader] });
     const client = c.client(c.member(0));
     const { members } = await client.call(rpc.Cluster.memberList, {});
     await client.call(rpc.Auth.userAdd, { name: 'root', password: 'secret' });

@@ -68,9 +68,11 @@ it('a snapshot, a hash and a watch run through a compaction', { timeout: 120_000
   expect(await hashed).toMatchObject({ hash });
   let events = 0;
   const readEvents = async (): Promise<void> => {
-    for (; events < keys; batch = await watched.next())
+    for (; ; batch = await watched.next()) {
       for (const { kv } of batch.value.events.slice(0, keys - events))
         expect(sha256(kv.value)).toBe(sha256(Buffer.alloc(valueBytes, events++)));
+      if (events === keys) return;
+    }
   };
   // As in etcd, a watch that is still behind ends at the compaction.
   await readEvents().catch((error) => expect(error.message).toContain('compacted'));

@@ -30,7 +30,9 @@ function deleteDataDir({ options: { dataDir } }) {
 
 async function probe({ url }: MemberProcess): Promise<Record<string, number>> {
   const paths = ['/health', '/readyz', '/livez', '/health?serializable=true'];
-  return Object.fromEntries(await Promise.all(paths.map(async (path) => [path, (await httpGet(url + path)).status])));
+  return Object.fromEntries(
+    await Promise.all(paths.map(async (path) => [path, (await httpGet(url + path, 30_000)).status])),
+  );
 }
 const aliveButNotReady = { '/health': 503, '/readyz': 503, '/livez': 200, '/health?serializable=true': 200 };
 
@@ -42,8 +44,8 @@ it.concurrent('an only voter without its files refuses writes, and serves all th
   const login = () => connect({ endpoints: [member.endpoint], username: 'root', password: 'secret' });
   const early = login();
   const kept = await early.grantLease(300);
-  const expiring = await early.grantLease(3);
-  early.keepLease(expiring.ID, 3);
+  const expiring = await early.grantLease(8);
+  early.keepLease(expiring.ID, 8);
   await early.put('leased', 'x', { lease: expiring.ID });
 
   deleteDataDir(member);
@@ -133,7 +135,8 @@ it.concurrent('members that have all lost their files accept a login, so that th
     expect(await cli(member, ...words.split(' '))).toMatchObject({ code: 0 });
 
   for (const m of cluster.members) deleteDataDir(m);
-  const hasLeader = async () => (await httpGet(`${member.url}/metrics`)).body.includes('\netcd_server_has_leader 1');
+  const hasLeader = async () =>
+    (await httpGet(`${member.url}/metrics`, 30_000)).body.includes('\netcd_server_has_leader 1');
   await until('the loss of the leader', async () => !(await hasLeader()), 60_000, 250);
   await until('the missing files', () => member.log.includes('dataFilesMissing'), 30_000, 250);
 

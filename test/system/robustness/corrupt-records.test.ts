@@ -3,7 +3,7 @@ import { cpSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } 
 import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
 import { type Client, rpc } from '../../../src/client/index.ts';
-import { ProcessCluster } from '../../support/cluster.ts';
+import { lastingLeader, ProcessCluster } from '../../support/cluster.ts';
 import type { MemberProcess } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
@@ -14,7 +14,7 @@ afterEach(() => cluster.remove());
 
 /** Starts and fills a three-member cluster, then stops a follower with `signal` and returns it. */
 async function stoppedBy(signal: NodeJS.Signals, after?: (client: Client) => Promise<void>): Promise<MemberProcess> {
-  cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'] });
+  cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'], args: [lastingLeader] });
   const client = cluster.client(cluster.member(0));
   for (let i = 0; i < 120; i++) await client.put(`key/${i % 60}`, `value ${i}. ${'x'.repeat(90)}`);
   await after?.(client);

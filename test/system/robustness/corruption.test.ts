@@ -3,7 +3,7 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { rpc } from '../../../src/client/index.ts';
 import { corruptStore } from '../../support/store/corrupt-store.ts';
-import { ProcessCluster } from '../../support/cluster.ts';
+import { lastingLeader, ProcessCluster } from '../../support/cluster.ts';
 import { type MemberProcess } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 
@@ -13,7 +13,7 @@ let victimId: bigint;
 
 /** Starts and fills a three-member cluster, then stops a follower and changes the value of `k` in its store. */
 async function begin(args: readonly string[]): Promise<void> {
-  cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'], args });
+  cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'], args: [lastingLeader, ...args] });
   const client = cluster.client(cluster.member(0));
   for (let i = 0; i < 30; i++) await client.put(`other/${i}`, `${i}`);
   await client.put('k', 'right');

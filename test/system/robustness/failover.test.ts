@@ -67,22 +67,23 @@ describe('a client of three members', () => {
     const asked = leader.endpoint;
     for (const lost of [false, true]) {
       if (lost) await away.stop('SIGKILL');
-      for (const command of [
-        ['endpoint', 'health', '--cluster', '-w', 'json', '--command-timeout=2s'],
-        ['endpoint', 'status', '--cluster', '-w', 'json', '--command-timeout=2s'],
-        ['endpoint', 'hashkv', '--cluster', '-w', 'json', '--command-timeout=2s'],
-      ]) {
+      const compare = async (name: string): Promise<void> => {
+        // Only the lost member uses up the timeout.
+        const command = ['endpoint', name, '--cluster', '-w', 'json', `--command-timeout=${lost ? 10 : 30}s`];
         const shape = (out: string): unknown =>
           (out.trim() === '' ? [] : (JSON.parse(out) as { endpoint?: string; Endpoint?: string; health?: boolean }[]))
             .map((e) => `${e.endpoint ?? e.Endpoint} ${e.health ?? ''}`)
             .sort();
-        const ours = await tool([`--endpoints=${asked}`, ...command]);
+        const [ours, theirs] = await Promise.all([
+          tool([`--endpoints=${asked}`, ...command]),
+          etcdctl === undefined ? undefined : run(etcdctl, [`--endpoints=${asked}`, ...command]),
+        ]);
         if (!lost) expect(shape(ours.stdout)).toHaveLength(3);
         expect(ours.code === 0).toBe(!lost);
-        if (etcdctl === undefined) continue;
-        const theirs = await run(etcdctl, [`--endpoints=${asked}`, ...command]);
-        expect([command[1], ours.code, shape(ours.stdout)]).toEqual([command[1], theirs.code, shape(theirs.stdout)]);
-      }
+        if (theirs === undefined) return;
+        expect([name, ours.code, shape(ours.stdout)]).toEqual([name, theirs.code, shape(theirs.stdout)]);
+      };
+      await Promise.all(['health', 'status', 'hashkv'].map(compare));
     }
     await away.start();
   }, 180_000);
@@ -155,7 +156,7 @@ describe('a client of three members', () => {
 
   it('keeps its lease alive when a member goes down', async () => {
     const client = connect({ endpoints: cluster.members.map((m) => m.endpoint) });
-    const ttl = 5;
+    const ttl = 10;
     const { ID } = await client.grantLease(ttl);
     const kept = client.keepLease(ID, ttl);
     let lost = 0;

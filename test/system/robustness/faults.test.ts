@@ -63,7 +63,8 @@ describe('a disk error (F-1)', () => {
     ['a write to the store', /\/db\.store\//, 'write', 'ENOSPC'],
   ] as const)('in %s stops the member without a retry', async (_what, path, kind, code) => {
     const disk = new FailingDisk(new RealClock());
-    const running = await startOn(disk);
+    // The store's next commit must follow the second put.
+    const running = await startOn(disk, { args: ['--backend-batch-interval=3s'] });
     await running.client.put('k', 'kept');
     disk.broken = { path, kind, code };
     let acknowledged = false;

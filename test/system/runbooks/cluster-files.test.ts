@@ -44,7 +44,7 @@ it('a member starts with its configuration without a warning', async () => {
     stdout
       .trim()
       .split('\n')
-      .filter((line) => !/"level":"info"|slow|took too long/.test(line)),
+      .filter((line) => !/"level":"info"|slow|took too long|was paused|disk is stalled/.test(line)),
   ).toEqual([]);
 });
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { AlarmRequest_AlarmAction, AlarmType } from '../../../src/api/gen/etcdserverpb.ts';
 import { Maintenance } from '../../../src/api/gen/methods.ts';
-import { ProcessCluster } from '../../support/cluster.ts';
+import { lastingLeader, ProcessCluster } from '../../support/cluster.ts';
 import { program, repoRoot, run, scratch } from '../../support/member.ts';
 import { until } from '../../support/wait.mjs';
 import { readCodeBlocks } from '../docs/page.ts';
@@ -18,7 +18,7 @@ const { dir } = scratch();
 let cluster: ProcessCluster;
 
 beforeAll(async () => {
-  cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'] });
+  cluster = await ProcessCluster.start({ kinds: ['tsetcd', 'tsetcd', 'tsetcd'], args: [lastingLeader] });
   symlinkSync(program, join(dir, 'tsetcd'));
 });
 

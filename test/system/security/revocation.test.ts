@@ -181,15 +181,16 @@ const routes: readonly Route[] = [
     needsPassword: true,
     async open({ connect: connectTo, login, key, change }) {
       const client = connectTo('proxy', await login());
-      const read = (by: Client, serializable: boolean) => by.getText(key, { serializable, timeoutMs: 1000 });
-      await read(client, true);
+      const read = (serializable: boolean) => client.getText(key, { serializable, timeoutMs: 1000 });
+      const readAllowed = (by: Client) => by.getText(key, { serializable: true, timeoutMs: 30_000 });
+      await readAllowed(client);
       const outcome: Outcome = { text: '', hasEnded: false };
       outcome.poll = async () => {
-        if (change.keepsAccess) return void (outcome.text = `${await read(connectTo('proxy', await login()), true)}`);
+        if (change.keepsAccess) return void (outcome.text = `${await readAllowed(connectTo('proxy', await login()))}`);
         // Without a token, a refusal is what tells the proxy that authentication was enabled.
-        if (change.precedesAuth !== undefined) await read(client, false).catch(() => undefined);
+        if (change.precedesAuth !== undefined) await read(false).catch(() => undefined);
         // Even the old value must not be served.
-        outcome.hasEnded = (await read(client, true).catch(() => undefined)) === undefined;
+        outcome.hasEnded = (await read(true).catch(() => undefined)) === undefined;
         if (!outcome.hasEnded) outcome.text = secret;
       };
       return outcome;

@@ -204,6 +204,8 @@ describe.skipIf(etcd === undefined).each(clusters)('a mixed cluster of %s, %s, %
           ),
       );
     });
+    // A new member refuses to start if the peer that it asks does not list it yet.
+    await cluster.converged();
     await joiner.start();
     const ID = await cluster.id(joiner);
     // Send the promotion to a follower, which must forward it to the leader.

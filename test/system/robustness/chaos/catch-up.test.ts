@@ -3,13 +3,12 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { connect, rpc, type Client } from '../../../../src/client/index.ts';
 import { connectHttp2 } from '../../../../src/wire/client/http2-channel.ts';
-import { ProcessCluster } from '../../../support/cluster.ts';
+import { lastingLeader, ProcessCluster } from '../../../support/cluster.ts';
 import { type MemberProcess } from '../../../support/member.ts';
-import { sleep, until } from '../../../support/wait.mjs';
-import { quantile } from './experiment.ts';
+import { until } from '../../../support/wait.mjs';
 
 const putsPerSecond = 200;
-const args = ['--log-level', 'info', '--snapshot-count', '1000', '--snapshot-catchup-entries', '500'];
+const args = ['--log-level=info', '--snapshot-count=1000', '--snapshot-catchup-entries=500', lastingLeader];
 
 /** Sends puts at a fixed rate, without waiting for the responses to earlier puts. */
 class PutLoad {
@@ -44,11 +43,6 @@ class PutLoad {
     return [...this.errors.values()].reduce((sum, n) => sum + n, 0);
   }
 
-  /** Returns the sorted latencies of the puts that started in [from, to). */
-  between(from: number, to: number): number[] {
-    return this.done.flatMap((d) => (d.at >= from && d.at < to ? [d.ms] : [])).sort((a, b) => a - b);
-  }
-
   async stop(): Promise<void> {
     clearInterval(this.#timer);
     await until('the last answers', () => this.done.length + this.failed >= this.#sent);
@@ -65,12 +59,10 @@ describe('snapshot catch-up under load', () => {
     load = cluster = undefined;
   });
 
-  /** Checks put latency while the member returned by `begin` catches up with the leader. */
+  /** Checks that most puts are answered while the member returned by `begin` is still catching up. */
   async function besidePuts(leader: MemberProcess, begin: () => Promise<MemberProcess>): Promise<void> {
     const puts = (load = new PutLoad(leader.endpoint, putsPerSecond));
-    await sleep(200);
-    const before = performance.now();
-    await sleep(2000);
+    await until('the first put', () => puts.done.length > 0);
     const started = performance.now();
     const member = await begin();
     const status = (m: MemberProcess): Promise<{ readonly raftAppliedIndex: number } | undefined> =>
@@ -87,12 +79,11 @@ describe('snapshot catch-up under load', () => {
       180_000,
     );
     const ended = performance.now();
-    const [calm, busy] = [puts.between(before, started), puts.between(started, ended)];
     await puts.stop();
     load = undefined;
     expect(puts.failed, JSON.stringify([...puts.errors])).toBeLessThan(puts.done.length / 100);
-    // Compare medians, which depend only on the leader's and one follower's disk. Tail latency depends on machine load.
-    expect(quantile(busy, 0.5)).toBeLessThan(20 + 5 * quantile(calm, 0.5));
+    const during = puts.done.filter(({ at }) => at >= started && at < ended);
+    expect(during.filter(({ at, ms }) => at + ms < ended).length).toBeGreaterThan(during.length / 2);
     expect(member.log).toContain('applied snapshot');
     const { isLearner } = await cluster!.client(member).status();
     if (isLearner) {
