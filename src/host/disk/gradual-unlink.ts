@@ -1,12 +1,13 @@
 /**
  * Removes a large file without holding up the syncs of other files. A file system that discards freed blocks makes them
  * wait until a whole file is freed, which takes up to 40 ms for 64 MiB. So the file is unlinked while it is open, and
- * then truncated in pieces.
+ * then truncated in pieces, unless anybody still has it open, such as a backup program.
  */
-import { type BigIntStats, constants, fstatSync, promises } from 'node:fs';
+import { constants, promises } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { promisify } from 'node:util';
+import { isSoleDescriptor } from '../platform/file-lease.ts';
 import { syncDirectoryAsync, unlinkFileAsync } from '../platform/file-system.ts';
 import { isLinux } from '../platform/os.ts';
 
@@ -14,9 +15,6 @@ import { isLinux } from '../platform/os.ts';
 const pieceBytes = 4 * 1024 * 1024;
 /** A smaller file is freed at once. */
 const gradualBytesMin = 2 * pieceBytes;
-
-/** The descriptors of all files that are open through a `RealDisk`. A file that one of them reads is never truncated. */
-export const openDescriptors = new Set<number>();
 
 /** @throws the error of `unlink` */
 export async function unlinkGradually(path: string): Promise<void> {
@@ -40,13 +38,7 @@ async function freeIfUnused(file: FileHandle, dir: string): Promise<void> {
   // Otherwise a power failure could bring the name back, with a part of the content.
   await promisify(syncDirectoryAsync)(dir);
   // A file without a name can get neither a new link nor a new reader.
-  const stats = await file.stat({ bigint: true });
-  if (stats.nlink !== 0n || isOpen(stats)) return;
-  for (let bytes = Number(stats.size) - pieceBytes; bytes > 0; bytes -= pieceBytes) await file.truncate(bytes);
+  const { nlink, size } = await file.stat();
+  if (nlink !== 0 || !isSoleDescriptor(file.fd)) return;
+  for (let bytes = size - pieceBytes; bytes > 0; bytes -= pieceBytes) await file.truncate(bytes);
 }
-
-const isOpen = ({ dev, ino }: BigIntStats): boolean =>
-  openDescriptors.values().some((fd) => {
-    const other = fstatSync(fd, { bigint: true });
-    return other.dev === dev && other.ino === ino;
-  });

@@ -1,5 +1,7 @@
+import { spawn } from 'node:child_process';
 import { closeSync, existsSync, fstatSync, linkSync, openSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { RealDisk } from '../../../../src/host/disk/real-disk.ts';
 import { scratch } from '../../../support/member.ts';
@@ -7,11 +9,13 @@ import { scratch } from '../../../support/member.ts';
 const fileBytes = 16 * 1024 * 1024;
 const disk = new RealDisk();
 
-/** The descriptor is not the disk's, so it shows what becomes of the file without protecting it. */
+/** Linux's `O_PATH`. Such a descriptor cannot read, so it shows what becomes of the file without protecting it. */
+const pathOnly = 0o10000000;
+
 function createFile(bytes = fileBytes) {
   const path = join(scratch().dir, 'file');
   writeFileSync(path, new Uint8Array(bytes).fill(7));
-  const fd = openSync(path, 'r');
+  const fd = openSync(path, pathOnly);
   onTestFinished(() => closeSync(fd));
   return { path, readSize: () => fstatSync(fd).size };
 }
@@ -40,6 +44,16 @@ describe.runIf(process.platform === 'linux')("a disk thread's unlink", () => {
     reader.read(last, fileBytes - 1);
     reader.close();
     expect([...last]).toEqual([7]);
+  });
+
+  it.each(['r', 'r+'])('leaves the content to another program that has opened it with %s', async (flags) => {
+    const { path } = createFile();
+    const fd = openSync(path, flags);
+    const copy = spawn('sh', ['-c', 'read -r _; cat <&3 | wc -c'], { stdio: ['pipe', 'pipe', 'inherit', fd] });
+    closeSync(fd);
+    await unlink(path);
+    copy.stdin.end();
+    expect(Number(await text(copy.stdout))).toBe(fileBytes);
   });
 
   it('leaves the content to a job that outlives its closed file', async () => {
