@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import http from 'node:http';
 import grpc from '@grpc/grpc-js';
-import { sleep } from '../../support/wait.mjs';
+import { sleep, until } from '../../support/wait.mjs';
 import {
   jsonToBytes,
   decodeMessage,
@@ -117,6 +117,7 @@ class Player {
   async play(scenario: Scenario): Promise<void> {
     for (const [i, step] of scenario.steps.entries()) {
       try {
+        if (i > 0 && 'abort' in scenario.steps[i - 1]) await this.#untilRevisionOf(step);
         await this.#step(step);
       } catch (e) {
         const ask = Object.fromEntries(
@@ -131,6 +132,15 @@ class Player {
     if (scenario.leftovers === true) return;
     for (const [name, s] of this.#streams)
       if (s.messages.length > 0) throw new Error(`stream ${name}: unread ${short(s.messages)}`);
+  }
+
+  /** Repeats a read until it has the recorded revision, since a server cleans up after an aborted call in the background. */
+  #untilRevisionOf(read: Step): Promise<boolean> {
+    const wanted = Number(valueAt(read, 'response.header.revision'));
+    return until(`revision ${wanted}`, async () => {
+      const answer = await this.#unary(read).done;
+      return Number(valueAt(answer, 'response.header.revision')) >= wanted;
+    });
   }
 
   #step(step: Step): Promise<void> | void {
@@ -148,10 +158,7 @@ class Player {
     if ('end' in step) return this.#end(step);
     if ('collect' in step) return this.#collect(step);
     if ('pending' in step) return this.#pending(step);
-    if ('abort' in step) {
-      this.#pendingCall(name('abort')).cancel();
-      return sleep(Number(step['ms'] ?? 60));
-    }
+    if ('abort' in step) return this.#pendingCall(name('abort')).cancel();
     if ('sleep' in step) return sleep(Number(step['sleep']));
     throw new Error('unknown step');
   }

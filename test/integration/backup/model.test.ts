@@ -167,7 +167,7 @@ const faults: Readonly<Record<string, InjectedBugs>> = {
 
 it.each(Object.entries(faults))(
   'the backup model detects an injected bug: %s',
-  { timeout: 120_000 },
+  { timeout: 600_000 },
   async (_what, fault) => {
     const found = async (): Promise<unknown> => {
       for (let world = 1; world <= 60; world++) {

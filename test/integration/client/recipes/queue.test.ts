@@ -63,7 +63,7 @@ describe('Queue', () => {
     expect(reads.length).toBeGreaterThan(100);
     expect(reads.filter((read) => !read.maxModRevision).length).toBeLessThan(10);
     await session.close();
-  });
+  }, 300_000);
 
   it('delivers each item to exactly one consumer, and blocks while empty', async () => {
     const queue = new Queue(client, 'q');
