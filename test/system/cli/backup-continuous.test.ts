@@ -55,7 +55,8 @@ class Following {
   constructor(dir: string, to: string | NodeJS.ProcessEnv, ...flags: string[]) {
     const where = typeof to === 'string' ? { ETCDCTL_ENDPOINTS: to } : to;
     const env = { ...process.env, ...where, NO_COLOR: '1', TMPDIR: dir };
-    this.child = spawn(launcher, [program, 'backup', 'run', '--to=place', '--continuous', ...flags], {
+    const place = flags.some((flag) => flag.startsWith('--to')) ? [] : ['--to=place'];
+    this.child = spawn(launcher, [program, 'backup', 'run', ...place, '--continuous', ...flags], {
       cwd: dir,
       env,
     });
@@ -243,10 +244,12 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
     expect((await show('--at=0s')).stdout).toBe('outage\nafter\n');
   });
 
-  it('backs up all keys even with an inherited namespace', async () => {
-    vi.stubEnv('ETCDCTL_NAMESPACE', 'app/');
-    const following = await follow('--to=namespaced').finally(() => vi.unstubAllEnvs());
-    expect(following.told).toContain('--namespace does not apply');
+  it('refuses an inherited namespace, and backs up all keys with *', async () => {
+    const inNamespace = (name: string) => ({ ETCDCTL_ENDPOINTS: member.endpoint, ETCDCTL_NAMESPACE: name });
+    const words = ['backup', 'run', '--to=namespaced', '--continuous'];
+    const refused = await runCli(words, { cwd: temp.dir, env: inNamespace('app/') });
+    expect(refused).toMatchObject({ code: 128, stderr: expect.stringContaining('namespace') });
+    const following = await new Following(temp.dir, inNamespace('*'), '--to=namespaced').ready();
     await client.put('elsewhere', '1');
     expect(await following.end('SIGTERM'), following.told).toBe(0);
     const shown = await runCli(['backup', 'show', 'elsewhere', '--from=namespaced'], { cwd: temp.dir });

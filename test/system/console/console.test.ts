@@ -205,8 +205,10 @@ describe.skipIf(browserPath === undefined).each(kinds)('the console against %s',
   it('misses no event in the Live view while its prefix filter changes', async () => {
     const opened = await open('#live');
     const { page } = opened;
-    await client.put('feed/first', 'x');
-    await page.locator('.live li', { hasText: 'feed/first' }).waitFor();
+    // The view shows only the changes after its subscription.
+    await expect
+      .poll(() => client.put('feed/first', 'x').then(() => page.locator('.live li', { hasText: 'feed/first' }).count()))
+      .toBeGreaterThan(0);
     // Write a key just before the page sends its new WebSocket subscription, so that the event falls between the old
     // and the new subscription.
     await page.exposeFunction('between', () => client.put('feed/between', 'x').then(() => undefined));

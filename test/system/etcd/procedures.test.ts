@@ -168,6 +168,10 @@ it('a start refused by fencing succeeds once the cause is fixed, or with --unsaf
   start(a, forced);
   await a.ready();
   expect(await keys(a)).toEqual(['new', 'old']);
+  // A flag that is left set has a refusal of its own.
+  await kill(a);
+  start(a);
+  await a.ready();
 
   // ETCD_UNSAFE_SKIP_FENCING allows --force-new-cluster even though member `b` is still running.
   await add(b, [a]);
