@@ -244,7 +244,7 @@ describe.each(kinds)('continuous backup of %s', { timeout: 120_000 + steps * 100
     expect((await show('--at=0s')).stdout).toBe('outage\nafter\n');
   });
 
-  it('refuses an inherited namespace, and backs up all keys with *', async () => {
+  it('refuses to run if ETCDCTL_NAMESPACE names a prefix, and backs up all keys if it is "*"', async () => {
     const inNamespace = (name: string) => ({ ETCDCTL_ENDPOINTS: member.endpoint, ETCDCTL_NAMESPACE: name });
     const words = ['backup', 'run', '--to=namespaced', '--continuous'];
     const refused = await runCli(words, { cwd: temp.dir, env: inNamespace('app/') });
